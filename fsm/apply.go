@@ -115,6 +115,7 @@ func (s *state) dispatch(b Body) (any, *identity.Error) {
 	}
 	switch b := b.(type) {
 	case Tick:
+		s.ticked = true
 		return nil, nil
 	case Purge:
 		return s.purge(), nil

@@ -165,7 +165,7 @@ func (s *state) purgeApprovals(done *Purged, budget *int) {
 // knows of it.
 func (s *state) forgetApprovals() {
 	if s.approvals.len() > 0 {
-		s.approvals, s.approvalsByBinding = newNamed[*identity.Approval](), newNamed[*identity.Approval]()
+		s.approvals, s.approvalsByBinding = newTable[identity.Approval](), newNamed[*identity.Approval]()
 		s.approvalsRevision = s.index
 	}
 }

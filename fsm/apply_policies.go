@@ -88,7 +88,7 @@ func (s *state) filePolicy(p identity.Policy) *identity.Policy {
 func (s *state) forgetPolicies(backup BackupHeader) {
 	imported := s.restoring != nil && s.restoring.Backup.PoliciesRevision > 0
 	if backup.PoliciesRevision > 0 || imported {
-		s.policies = newNamed[*identity.Policy]()
+		s.policies = newTable[identity.Policy]()
 		s.policiesRevision = s.index
 	}
 }

@@ -40,6 +40,14 @@ func TestABatchNeedsWhatItsNewestCommandNeeds(t *testing.T) {
 
 // TestStateIsWrittenInTheFormatOfTheCluster: a node of the version before must read the snapshots of a node that was upgraded,
 // and the backups.
+func TestOnlyAFinishedUpgradeAdmitsNewCommands(t *testing.T) {
+	m := newMachine(t)
+	require.NoError(t, m.fsm.View().Admits(Tick{}))
+	require.Equal(t, identity.CodeUpgradeUnderWay, identity.CodeOf(m.fsm.View().Admits(DeleteJoinToken{})))
+	require.Nil(t, m.do(SetFormat{Format: LatestFormat}).Err)
+	require.NoError(t, m.fsm.View().Admits(DeleteJoinToken{}))
+}
+
 func TestStateIsWrittenInTheFormatOfTheCluster(t *testing.T) {
 	m := newMachine(t)
 	m.do(CreateAgent{testAgent("triage")})

@@ -53,8 +53,9 @@ type FSM struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	state *state // of the goroutine that applies
-	view  atomic.Pointer[View]
+	state   *state // of the goroutine that applies
+	view    atomic.Pointer[View]
+	digests recentSums
 
 	unpublished int    // commands since the last View; of the goroutine that applies
 	texts       shared // of commands, of the goroutine that applies
@@ -132,6 +133,10 @@ func (f *FSM) ApplyBatch(entries []*raft.Log) []any {
 			f.show()
 		}
 		responses[i] = f.applyEntry(entry)
+		if f.state.ticked {
+			f.digests.add(f.state)
+			f.state.ticked = false
+		}
 	}
 	f.show()
 	return responses

@@ -99,6 +99,7 @@ func (m *machine) restored() *machine {
 	m.t.Helper()
 	other := newMachine(m.t)
 	require.NoError(m.t, other.fsm.Restore(io.NopCloser(bytes.NewReader(m.snapshot()))))
+	require.Equal(m.t, m.digest(), other.digest(), "the digest that Apply kept is the one that the rows give")
 	other.index, other.now = m.index, m.now
 	return other
 }

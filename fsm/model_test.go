@@ -145,6 +145,7 @@ func TestApplyIsAFunctionOfTheLog(t *testing.T) {
 		three = three.restored()
 		three.fsm.ApplyBatch(entries[cut:])
 		require.Equal(rt, want, three.snapshot())
+		require.Equal(rt, one.restored().digest(), three.digest())
 
 		// Whatever is filed as revoked is in the set.
 		for _, r := range one.fsm.View().Revocations("", 1000) {

@@ -102,7 +102,7 @@ func less[T any](order func(a, b T) int) func(a, b T) bool {
 
 func newRecords(seed maphash.Seed) *records {
 	return &records{
-		seed: seed, pairs: newHashIndex[pair](), byID: newTree(less(byIDOrder)),
+		seed: seed, pairs: newHashIndex[pair](), byID: newTree(less(byIDOrder)).summed(hashDelegation),
 		byAgent:     newOrder(func(r *record) uint64 { return nameKey(hashName(seed, r.agent.Value()), r.id) }),
 		byPrincipal: newOrder(func(r *record) uint64 { return nameKey(hashName(seed, r.principal), r.id) }),
 		byExpiry:    newOrder(func(r *record) uint64 { return expiryKey(r.expires) }),

@@ -19,6 +19,7 @@ type revocations struct {
 	blocks   *tree[filed]
 	byExpiry *tree[ending] // for purges only, so no View has it
 	count    int
+	sum      uint64 // of the hashes of all revocations, for the Digest
 	epoch    uint64 // moves on with each View
 	near     spot   // of the handle that was looked for last
 	scratch  []fact // of the goroutine that applies
@@ -158,6 +159,10 @@ func (t *revocations) has(h identity.Handle) bool { return t.locate(h).there }
 // set puts a revocation in the place of the one that has its handle, if any.
 func (t *revocations) set(r *identity.Revocation) {
 	at := t.locate(r.Handle)
+	if old, ok := at.revocation(); ok {
+		t.sum -= hashRevocation(old)
+	}
+	t.sum += hashRevocation(r)
 	f := t.factAt(r, at)
 	if b := at.block; b != nil && b.prefix == at.prefix {
 		t.put(b, &f, at.i, at.there)
@@ -315,6 +320,7 @@ func (t *revocations) load(r *identity.Revocation) {
 			return
 		}
 	}
+	t.sum += hashRevocation(r)
 	t.pending = append(t.pending, f)
 }
 

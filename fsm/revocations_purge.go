@@ -62,8 +62,10 @@ func (t *revocations) purge(now identity.Instant, limit int, show func(*identity
 	gone := make(map[*block][]int)
 	var order []*block // of a map's there is none
 	for _, p := range ended {
+		r := p.block.revocation(p.i)
+		t.sum -= hashRevocation(r)
 		if show != nil {
-			show(p.block.revocation(p.i))
+			show(r)
 		}
 		if gone[p.block] == nil {
 			order = append(order, p.block)

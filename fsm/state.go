@@ -113,6 +113,7 @@ type state struct {
 	small      *memdb.MemDB
 	smallRead  *memdb.Txn // as of the last View
 	smallWrite *memdb.Txn // nil unless this batch wrote
+	smallSum   uint64     // of the hashes of all rows, for the Digest
 
 	// How many rows the small tables have; memdb does not count.
 	apiTokens, members, present, keys int
@@ -123,6 +124,8 @@ type state struct {
 	// What the entry being applied has changed in set, for its journal.
 	denied []revocation.Entry
 	purged bool
+
+	ticked bool // the entry being applied holds a tick
 }
 
 func newState(set *revocation.Set) *state {
@@ -136,13 +139,15 @@ func newState(set *revocation.Set) *state {
 		agents:     newRows(seed, func(r *agentRow) string { return r.Name }),
 		principals: newRows(seed, func(r *principalRow) string { return r.ID }),
 
-		applications: newNamed[*identity.Application](), audiences: newNamed[*identity.Application](), resources: newNamed[*identity.Application](),
-		scopes: newNamed[*identity.Application](), owners: newNamed[Owner](), policies: newNamed[*identity.Policy](),
-		approvals: newNamed[*identity.Approval](), approvalsByBinding: newNamed[*identity.Approval](),
-		delegations: newRecords(seed), bars: newTree(lessBar),
+		applications: newTable[identity.Application](), audiences: newNamed[*identity.Application](), resources: newNamed[*identity.Application](),
+		scopes: newNamed[*identity.Application](), owners: newNamed[Owner](), policies: newTable[identity.Policy](),
+		approvals: newTable[identity.Approval](), approvalsByBinding: newNamed[*identity.Approval](),
+		delegations: newRecords(seed), bars: newTree(lessBar).summed(hashBar),
 		revocations: newRevocations(), small: newSmall(), secrets: secretIndex{newHashIndex[*identity.APIToken](), seed},
 		internal: newWindow(internalAge), clients: newWindow(clientKeyAge),
 	}
+	s.agents.summed(hashAgent)
+	s.principals.summed(hashPrincipal)
 	s.horizon.raise(identity.MinSessionSeconds, s.settings.LeaseMillis)
 	s.smallRead = s.small.Txn(false)
 	return s
@@ -190,8 +195,27 @@ func (s *state) write() *memdb.Txn {
 	return s.smallWrite
 }
 
-func (s *state) put(table string, row any)    { must(s.write().Insert(table, row)) }
-func (s *state) remove(table string, row any) { must(s.write().Delete(table, row)) }
+func (s *state) put(table string, row any) {
+	s.smallSum += hashRow(row) - s.storedHash(table, row)
+	must(s.write().Insert(table, row))
+}
+
+func (s *state) remove(table string, row any) {
+	s.smallSum -= s.storedHash(table, row)
+	must(s.write().Delete(table, row))
+}
+
+// storedHash is the hash of the stored row that has the same id, or zero.
+func (s *state) storedHash(table string, row any) uint64 {
+	_, id, err := s.small.DBSchema().Tables[table].Indexes[indexID].Indexer.(memdb.SingleIndexer).FromObject(row)
+	must(err)
+	stored, err := s.rows().First(table, indexID, string(id))
+	must(err)
+	if stored == nil {
+		return 0
+	}
+	return hashRow(stored)
+}
 
 // nextGeneration draws from the FSM-wide counter.
 func (s *state) nextGeneration() uint64 {

@@ -49,6 +49,7 @@ func TestTranscripts(t *testing.T) {
 				for _, answer := range p.play(line) {
 					out.WriteString("= " + shortIDs(answer) + "\n")
 				}
+				p.restored() // compares the digests
 			}
 			if *update {
 				require.NoError(t, os.WriteFile(file, []byte(out.String()), 0o600))

@@ -14,6 +14,9 @@ type tree[T any] struct {
 	frozen *btree.BTreeG[T]
 	hint   btree.PathHint // of getNear and setNear
 	dirty  bool
+
+	hash func(T) uint64 // nil for a tree that only indexes the rows of another
+	sum  uint64         // of the hashes of all items, for the Digest
 }
 
 func newTree[T any](less func(a, b T) bool) *tree[T] {
@@ -25,8 +28,8 @@ func newTree[T any](less func(a, b T) bool) *tree[T] {
 func (t *tree[T]) get(key T) (T, bool) { return t.work.Get(key) }
 
 func (t *tree[T]) set(item T) {
-	t.work.Set(item)
-	t.dirty = true
+	t.removed(t.work.Set(item))
+	t.added(item)
 }
 
 // getNear is get for items that mostly are near the one before.
@@ -34,19 +37,36 @@ func (t *tree[T]) getNear(key T) (T, bool) { return t.work.GetHint(key, &t.hint)
 
 // setNear is set for such items.
 func (t *tree[T]) setNear(item T) {
-	t.work.SetHint(item, &t.hint)
-	t.dirty = true
+	t.removed(t.work.SetHint(item, &t.hint))
+	t.added(item)
 }
 
 // load is set for items that mostly come in order.
 func (t *tree[T]) load(item T) {
-	t.work.Load(item)
-	t.dirty = true
+	t.removed(t.work.Load(item))
+	t.added(item)
 }
 
-func (t *tree[T]) delete(key T) {
-	t.work.Delete(key)
+func (t *tree[T]) delete(key T) { t.removed(t.work.Delete(key)) }
+
+func (t *tree[T]) added(item T) {
 	t.dirty = true
+	if t.hash != nil {
+		t.sum += t.hash(item)
+	}
+}
+
+func (t *tree[T]) removed(item T, existed bool) {
+	t.dirty = true
+	if existed && t.hash != nil {
+		t.sum -= t.hash(item)
+	}
+}
+
+// summed makes an empty tree keep the sum of its items' hashes.
+func (t *tree[T]) summed(hash func(T) uint64) *tree[T] {
+	t.hash = hash
+	return t
 }
 
 func (t *tree[T]) len() int { return t.work.Len() }
@@ -67,6 +87,11 @@ type named[V any] struct {
 
 func newNamed[V any]() *tree[named[V]] {
 	return newTree(func(a, b named[V]) bool { return a.key < b.key })
+}
+
+// newTable is newNamed for rows that count in the Digest.
+func newTable[V any]() *tree[named[*V]] {
+	return newNamed[*V]().summed(func(n named[*V]) uint64 { return hashRow(n.value) })
 }
 
 // find looks a name up in either face; it allocates nothing.
