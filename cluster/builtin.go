@@ -20,7 +20,18 @@ const (
 	methodApplied = builtinPrefix + "applied" // index → nothing, once the node's state machine has applied it
 	methodLeader  = builtinPrefix + "leader"  // → id of the leader that the node follows, or nothing
 	methodPeers   = builtinPrefix + "peers"   // → the table of members
+	methodGreet   = builtinPrefix + "greet"   // the node's watermark → the caller's
+	methodDigest  = builtinPrefix + "digest"  // index of a tick that the caller has applied → the node's digest there
 )
+
+func encodeIndex(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
+
+func decodeIndex(body []byte) (uint64, error) {
+	if len(body) != 8 {
+		return 0, fmt.Errorf("%w: an index of %d bytes", errMalformed, len(body))
+	}
+	return binary.BigEndian.Uint64(body), nil
+}
 
 func (n *Node) builtins() {
 	n.handle(methodStats, func(context.Context, Member, []byte) ([]byte, error) {
@@ -31,11 +42,16 @@ func (n *Node) builtins() {
 		return stats.encode(), nil
 	})
 	n.handle(methodApplied, func(ctx context.Context, _ Member, body []byte) ([]byte, error) {
-		if len(body) != 8 {
-			return nil, fmt.Errorf("%w: an index of %d bytes", errMalformed, len(body))
+		index, err := decodeIndex(body)
+		if err != nil || n.checkQuarantine() != nil { // a node in quarantine answers no client, so no member waits for it
+			return nil, err
 		}
-		return nil, n.o.Applied.WaitApplied(ctx, binary.BigEndian.Uint64(body))
+		return nil, n.o.Applied.WaitApplied(ctx, index)
 	})
+	n.handle(methodGreet, n.serveGreeting)
+	if n.o.Digest != nil {
+		n.handle(methodDigest, n.serveDigest)
+	}
 	n.handle(methodLeader, func(context.Context, Member, []byte) ([]byte, error) {
 		leader, ok := n.leaderID()
 		if !ok {
@@ -90,7 +106,7 @@ const never = 24 * time.Hour
 
 func (n *Node) stats() (memberStats, error) {
 	r, err := n.active()
-	if err != nil {
+	if err := errors.Join(err, n.checkQuarantine()); err != nil {
 		return memberStats{}, err
 	}
 	term, err := strconv.ParseUint(r.Stats()["last_log_term"], 10, 64)
@@ -125,7 +141,7 @@ func (n *Node) WaitMembersApplied(ctx context.Context, index uint64) (missing []
 		defer mu.Unlock()
 		missing = append(missing, id)
 	}
-	body := binary.BigEndian.AppendUint64(nil, index)
+	body := encodeIndex(index)
 	wg.Go(func() {
 		if n.o.Applied.WaitApplied(ctx, index) != nil {
 			miss(n.o.NodeID)

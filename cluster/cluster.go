@@ -103,6 +103,12 @@ type Options struct {
 	// raft may be wrong about what its log holds.
 	OnDiskFailure func(error)
 
+	// Digest returns the digest of the state machine right after a recent tick. ConfirmState needs it.
+	Digest func(index uint64) (Digest, bool)
+
+	// OnQuarantine is called, at most once, when this node withdraws from its cluster. The owner must stop answering.
+	OnQuarantine func(*Quarantine)
+
 	Tuning     Tuning
 	Logger     *slog.Logger          // nil: discards
 	Registerer prometheus.Registerer // nil: metrics are kept but not published

@@ -65,6 +65,9 @@ type LeaseOptions struct {
 	// their revocation. Nil checks nothing.
 	CheckClock func(sinceAsked time.Duration) error
 
+	// Confirm reports whether the other members have the same state at the applied tick: Node.ConfirmState. Nil checks nothing.
+	Confirm func(ctx context.Context, index uint64) error
+
 	// Duration is Δ, a replicated setting.
 	Duration func() time.Duration
 
@@ -109,6 +112,9 @@ const (
 	LossClock       = "clock"
 	LossExpired     = "expired" // nobody renewed it: this process stood still
 	LossSurrendered = "surrendered"
+	LossUnconfirmed = "unconfirmed" // the other members have not confirmed its state
+	LossDiverged    = "diverged"    // its state differs from the majority's
+	LossOutdated    = "outdated"    // its data folder is an old copy
 )
 
 // ErrNoLease is what Check's errors wrap.
@@ -120,6 +126,7 @@ var errNoMember = errors.New("this node is not a member of the cluster, or is be
 func LeaseLosses() []string {
 	return []string{
 		LossStarting, LossNoLeader, LossUnreachable, LossSilent, LossBehind, LossRemoved, LossClock, LossExpired, LossSurrendered,
+		LossUnconfirmed, LossDiverged, LossOutdated,
 	}
 }
 
@@ -203,6 +210,17 @@ func (l *Lease) Surrender() {
 	l.surrendered.Store(true)
 	l.end(&leaseLoss{reason: LossSurrendered, detail: "surrendered"})
 }
+
+// Forfeit is Surrender for a node in quarantine. State reports the cause and the remedy.
+func (l *Lease) Forfeit(q *Quarantine) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.end(&leaseLoss{reason: q.Reason, detail: q.Detail})
+	l.surrendered.Store(true)
+}
+
+// Surrendered reports whether the lease has ended for good.
+func (l *Lease) Surrendered() bool { return l.surrendered.Load() && l.Until() == 0 }
 
 // Recheck ends the lease now if this node is no longer a member that may speak. Run looks for itself every
 // leaseWatch; who has just applied such a change need not wait for that.

@@ -82,6 +82,9 @@ func (l *Lease) renew(ctx context.Context, asked time.Duration) error {
 }
 
 func (l *Lease) round(ctx context.Context, asked time.Duration) *leaseLoss {
+	if l.surrendered.Load() {
+		return nil // a question would make every fence wait for a lease that never comes
+	}
 	if !l.o.Member() {
 		return &leaseLoss{reason: LossRemoved, detail: errNoMember.Error()}
 	}
@@ -98,6 +101,11 @@ func (l *Lease) round(ctx context.Context, asked time.Duration) *leaseLoss {
 	l.catchingUp(index)
 	if err := l.o.WaitApplied(ctx, index); err != nil {
 		return &leaseLoss{reason: LossBehind, detail: fmt.Sprintf("this node is behind index %d: %v", index, err), index: index}
+	}
+	if l.o.Confirm != nil {
+		if err := l.o.Confirm(ctx, index); err != nil {
+			return &leaseLoss{reason: LossUnconfirmed, detail: err.Error()}
+		}
 	}
 	if l.o.CheckClock != nil {
 		if err := l.o.CheckClock(l.o.Now() - asked); err != nil {

@@ -42,6 +42,11 @@ type Node struct {
 	ended       chan struct{}  // closed when nothing of raft runs any more
 	kick        chan struct{}  // the table has changed
 
+	agreement   agreement
+	watermarks  watermarks
+	quarantined atomic.Pointer[Quarantine]
+	endOnce     sync.Once
+
 	hasState atomic.Bool
 	started  atomic.Bool
 	stopping atomic.Bool
@@ -73,6 +78,7 @@ func New(o Options) (_ *Node, err error) {
 		ended:     make(chan struct{}),
 	}
 	n.urgent.node, n.ordinary.node = n, n
+	n.agreement.ticks, n.watermarks.opened = make(chan uint64), make(chan struct{})
 	defer func() {
 		if err != nil {
 			n.release()
@@ -87,7 +93,7 @@ func New(o Options) (_ *Node, err error) {
 	}
 	n.server = &rpcServer{roster: n.roster, logger: n.logger, handlers: make(map[string]Handler)}
 	n.client = newRPCClient(n.port)
-	n.port.rpc, n.port.join = n.server.serve, n.serveJoin
+	n.port.rpc, n.port.join, n.port.admitRaft = n.server.serve, n.serveJoin, n.admitRaft
 	n.builtins()
 	n.self = Member{ID: o.NodeID, Key: o.Key.Public(), ClusterAddr: n.ClusterAddr(), GossipAddr: n.GossipAddr()}
 	return n, n.metrics.register(o.Registerer)
@@ -246,6 +252,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.raft.Store(r)
+	n.openWatermarks(r.LastIndex())
 	n.pilot = newPilot(background, n, r)
 
 	n.serving.Go(func() {
@@ -253,6 +260,8 @@ func (n *Node) start(ctx context.Context) error {
 			n.logger.Error("serving the cluster port", "error", err)
 		}
 	})
+	n.running.Go(func() { n.keepWatermarks(background) })
+	n.running.Go(func() { n.keepComparing(background) })
 	if err := n.startGossip(); err != nil {
 		return err
 	}
@@ -260,6 +269,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.running.Go(func() { n.gossip.denials.hear(background) })
 	n.running.Go(func() { n.gossip.denials.speak(background) })
 	n.running.Go(func() { n.gossip.denials.passOn(background) })
+	n.running.Go(func() { n.leaveInQuarantine(background) })
 	n.running.Go(n.pilot.run)
 	n.running.Go(func() { n.keepHouse(background) })
 	n.running.Go(func() { n.findPeers(background) })

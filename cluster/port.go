@@ -28,9 +28,10 @@ type port struct {
 	mu         sync.Mutex
 	perIP      map[string]int
 
-	raft chan net.Conn // to raft's transport
-	rpc  func(ctx context.Context, conn *peerConn)
-	join func(ctx context.Context, conn *peerConn)
+	raft      chan net.Conn // to raft's transport
+	admitRaft func(ctx context.Context, member string) error
+	rpc       func(ctx context.Context, conn *peerConn)
+	join      func(ctx context.Context, conn *peerConn)
 }
 
 func newPort(listener net.Listener, certificate tls.Certificate, r *roster, logger *slog.Logger, m *metrics) *port {
@@ -136,6 +137,10 @@ func (p *port) serve(ctx context.Context, raw net.Conn, release func()) {
 	}
 	switch protocol {
 	case protocolRaft:
+		if m, ok := p.roster.memberByKey(conn.key); !ok || p.admitRaft(ctx, m.ID) != nil {
+			_ = conn.Close()
+			return
+		}
 		timer := time.NewTimer(handshakeTimeout)
 		defer timer.Stop()
 		select {

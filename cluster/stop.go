@@ -64,7 +64,9 @@ func (n *Node) stop(ctx context.Context) error {
 }
 
 // endRaft has raft end. It closes the transport, too.
-func (n *Node) endRaft(r *raft.Raft) {
+func (n *Node) endRaft(r *raft.Raft) { n.endOnce.Do(func() { n.shutDown(r) }) }
+
+func (n *Node) shutDown(r *raft.Raft) {
 	shutdown := r.Shutdown()
 	if n.stores.disk != nil {
 		n.stores.disk.release()

@@ -46,7 +46,15 @@ func (s *stream) Addr() net.Addr { return s.local }
 func (s *stream) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return s.port.dial(ctx, string(id), protocolRaft)
+	conn, err := s.port.dial(ctx, string(id), protocolRaft)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.port.admitRaft(ctx, string(id)); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // memberAddr is a member's id where a net.Addr is wanted.

@@ -114,6 +114,9 @@ func (s *Server) serveFence(ctx context.Context, _ cluster.Member, body []byte) 
 		return nil, fmt.Errorf("reading a fence: %w", err)
 	}
 	s.journal.Deny(f.entries()...) // final: they are committed, or there would be no fence
+	if s.lease.Surrendered() {
+		return nil, nil // a node in quarantine never reaches the index, and answers by no state
+	}
 	if err := s.fsm.WaitApplied(ctx, f.Index); err != nil {
 		return nil, err
 	}

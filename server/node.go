@@ -104,6 +104,7 @@ func (s *Server) leaseOptions(renewal time.Duration) cluster.LeaseOptions {
 			return index, err
 		},
 		WaitApplied: s.fsm.WaitApplied,
+		Confirm:     s.node.ConfirmState,
 		Member: func() bool {
 			m, ok := s.fsm.View().Member(s.config.NodeID)
 			// Before the log has been replayed the table is empty; then the tick decides, which only members get.

@@ -223,7 +223,7 @@ func (s *Server) wire(o Options) (err error) {
 		ClusterBind: s.config.Cluster.Listen, ClusterAdvertise: s.config.Cluster.Advertise,
 		GossipBind: s.config.Gossip.Listen, GossipAdvertise: s.config.Gossip.Advertise,
 		FSM: s.fsm, Directory: directory{s.fsm}, Applied: s.fsm, OnDiskFailure: s.diskFailed,
-		Pack:   fsm.Pack,
+		Pack: fsm.Pack, Digest: s.fsm.Digest, OnQuarantine: func(q *cluster.Quarantine) { s.lease.Forfeit(q) },
 		OnDeny: func(origin string, payload []byte) { s.denials.onDeny(origin, payload) },
 		Tuning: o.Tuning, Logger: s.logger, Registerer: s.registry,
 	})

@@ -126,4 +126,16 @@ var table = []mutant{
 		}},
 		suites: []suite{unit("./fsm", "TestTimeNeverGoesBack")},
 	},
+	{
+		name:   "digest not compared",
+		file:   "cluster/leaserounds.go",
+		edits:  []edit{{"if l.o.Confirm != nil {", "if false {"}},
+		suites: []suite{unit("./server", "TestAMemberWithAnotherStateWithdraws")},
+	},
+	{
+		name:   "format gate open",
+		file:   "fsm/format.go",
+		edits:  []edit{{"need > v.format {", "need > LatestFormat {"}},
+		suites: []suite{unit("./fsm", "TestOnlyAFinishedUpgradeAdmitsNewCommands")},
+	},
 }
