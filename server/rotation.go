@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/tokens"
@@ -122,17 +124,20 @@ func (s *Server) changeKey(ctx context.Context, method string, body []byte) erro
 // not heard of.
 func (s *Server) beginSigning(ctx context.Context) error {
 	return s.until(ctx, "publishing the token keys", func(ctx context.Context) error {
+		var all errgroup.Group // each key may have to wait for the lease of a dead member
 		for _, keys := range s.keysInForce() {
-			err := keys.step(ctx)
-			if keys.inUse.Load() {
-				continue // what else there is to do can be done while serving
-			}
-			if err == nil {
-				err = fmt.Errorf("no token key for %s is in use yet", keys.alg)
-			}
-			return err
+			all.Go(func() error {
+				err := keys.step(ctx)
+				if keys.inUse.Load() {
+					return nil // what else there is to do can be done while serving
+				}
+				if err == nil {
+					err = fmt.Errorf("no token key for %s is in use yet", keys.alg)
+				}
+				return err
+			})
 		}
-		return nil
+		return all.Wait()
 	})
 }
 
