@@ -34,6 +34,9 @@ var (
 // Redact replaces everything in text that looks like a secret: those of this project, also within Basic credentials, JWTs
 // such as ID tokens, and keys in PEM.
 func Redact(text string) (clean string, found bool) {
+	if !mayHoldSecret(text) {
+		return text, false
+	}
 	clean = text
 	for _, prefix := range secretPrefixes {
 		clean = redactRuns(clean, prefix, isSecret)
@@ -45,6 +48,17 @@ func Redact(text string) (clean string, found bool) {
 	clean = redactBasic(clean)
 	clean = redactPEM(clean)
 	return clean, clean != text
+}
+
+// mayHoldSecret spares the ids, scopes and URLs of a mint's audit record fifteen searches. Every marker has a capital letter,
+// except the prefixes of this project and the name of the Basic scheme.
+func mayHoldSecret(text string) bool {
+	for i := range len(text) {
+		if text[i]-'A' <= 'Z'-'A' {
+			return true
+		}
+	}
+	return strings.Contains(text, "dp") || strings.Contains(text, "asic ")
 }
 
 // redactRuns replaces what begins with prefix and goes on in the letters of base64url, where it is a secret.

@@ -81,16 +81,26 @@ func (k privateKey) sign(message []byte) (signature [signatureSize]byte, err err
 		return signature, nil
 	}
 	digest := sha256.Sum256(message)
-	r, s, err := ecdsa.Sign(rand.Reader, k.p256, digest[:])
+	der, err := ecdsa.SignASN1(rand.Reader, k.p256, digest[:])
 	if err != nil {
 		return signature, fmt.Errorf("signing a token: %w", err)
 	}
-	if s.Cmp(halfOrder) > 0 {
-		s.Sub(elliptic.P256().Params().N, s)
+	r, s := signature[:signatureSize/2], signature[signatureSize/2:]
+	takeInteger(s, takeInteger(r, der[2:]))
+	var room [signatureSize / 4]big.Word // keeps the number off the heap
+	if n := new(big.Int).SetBits(room[:0]).SetBytes(s); n.Cmp(halfOrder) > 0 {
+		n.Sub(elliptic.P256().Params().N, n).FillBytes(s)
 	}
-	r.FillBytes(signature[:signatureSize/2])
-	s.FillBytes(signature[signatureSize/2:])
 	return signature, nil
+}
+
+// takeInteger copies the first INTEGER of a signature in DER to the end of dst, and returns what follows it. The standard
+// library wrote these bytes, and each length in them has one byte.
+func takeInteger(dst, der []byte) (rest []byte) {
+	value, rest := der[2:2+der[1]], der[2+der[1]:]
+	value = value[max(0, len(value)-len(dst)):] // without the zero that keeps it positive
+	copy(dst[len(dst)-len(value):], value)
+	return rest
 }
 
 // halfOrder is half of the order of P-256. Of a signature (r, s) anybody can make another, (r, -s), without the key. One
