@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
-	"os"
 )
 
 // readBytes is how much a reader takes from a file at once.
@@ -18,7 +17,7 @@ type reader struct {
 	catalog *catalog
 	next    uint64 // sequence of the next line
 
-	file    *os.File
+	file    *segmentFile
 	segment uint64 // that file is
 	offset  int64  // in it, of what comes after the buffer
 	buffer  []byte
@@ -62,7 +61,7 @@ func (r *reader) fill(s segment) error {
 	}
 	if r.file == nil || r.segment != s.first {
 		r.close()
-		f, err := os.Open(r.catalog.path(s.first))
+		f, err := openSegmentPath(r.catalog.path(s.first))
 		if err != nil {
 			return err
 		}

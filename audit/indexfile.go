@@ -211,7 +211,7 @@ func (x *indexes) load(s segment) (*index, int64) {
 
 // extend reads what has been committed since, a piece at a time, and calls rest after each with how long it took.
 func (x *indexes) extend(to *index, s segment, rest func(worked time.Duration) error) (read int64, err error) {
-	f, err := os.Open(x.catalog.path(s.first))
+	f, err := openSegmentPath(x.catalog.path(s.first))
 	if err != nil {
 		return 0, err
 	}
@@ -266,7 +266,7 @@ func (x *indexes) sweep() error {
 		if !ok {
 			continue
 		}
-		if _, gone := os.Stat(filepath.Join(x.catalog.dir, base+segmentSuffix)); errors.Is(gone, os.ErrNotExist) {
+		if _, _, gone := measureSegment(filepath.Join(x.catalog.dir, base+segmentSuffix)); errors.Is(gone, os.ErrNotExist) {
 			err = errors.Join(err, os.Remove(filepath.Join(x.catalog.dir, e.Name())))
 		}
 	}
@@ -279,10 +279,7 @@ func (x *indexes) forget(first uint64) error {
 	x.held = slices.DeleteFunc(x.held, func(h *heldIndex) bool { return h.first == first })
 	delete(x.kept, first)
 	x.mu.Unlock()
-	if err := os.Remove(x.path(first)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+	return removeIfPresent(x.path(first))
 }
 
 const (

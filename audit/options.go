@@ -67,8 +67,11 @@ type Options struct {
 	SegmentBytes int64         // 64 MiB: size of a file
 	SegmentAge   time.Duration // 24 h: until another file is begun
 	RetainAge    time.Duration // 90 days: how long a segment is kept after its last record
-	RetainBytes  int64         // 10 GiB: of all segments together
+	RetainBytes  int64         // 10 GiB: of all segments together, on disk
 	HardBytes    int64         // twice RetainBytes: from here on segments go even if a sink hasn't read them
+
+	// Compress reports whether finished segments may be compressed now. Nil: never.
+	Compress func() bool
 
 	CheckpointEvery   time.Duration // 1 s: the longest time that a record stays without a signature over it
 	CheckpointRecords int           // 4096: the most records between two

@@ -74,7 +74,7 @@ func Prove(dir string, sequence uint64) (*Proof, error) {
 }
 
 func proveFile(folder fs.FS, first uint64, size int64, sequence uint64) (*Proof, error) {
-	f, err := folder.Open(segmentName(first))
+	f, err := openSegment(folder, segmentName(first))
 	if err != nil {
 		return nil, fmt.Errorf("proving record %d: %w", sequence, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 
 	"github.com/deputy-id/deputy/identity"
@@ -191,7 +190,7 @@ func (s *scan) segment(ctx context.Context, of segment) (done bool, err error) {
 	if of.closed {
 		s.budget -= read
 	}
-	var f *os.File
+	var f *segmentFile
 	defer func() {
 		if f != nil {
 			_ = f.Close() // read only
@@ -213,7 +212,7 @@ func (s *scan) segment(ctx context.Context, of segment) (done bool, err error) {
 			return true, nil
 		}
 		if f == nil {
-			if f, err = os.Open(s.log.catalog.path(of.first)); err != nil {
+			if f, err = openSegmentPath(s.log.catalog.path(of.first)); err != nil {
 				return false, err
 			}
 		}

@@ -44,7 +44,7 @@ func damaged(path string, sequence uint64, err error) error {
 // line may lack its end, as a crash leaves it; then what there is of it is in torn. A segment without one whole line
 // has a sequence of zero. The hash of the record watch is noted.
 func readSegment(path string, first, watch uint64) (*found, error) {
-	f, err := os.Open(path)
+	f, err := openSegmentPath(path)
 	if err != nil {
 		return nil, err
 	}
@@ -138,17 +138,13 @@ func (s *found) take(line []byte) error {
 
 // lastLine reads the frame of a segment's last record.
 func lastLine(path string) (line []byte, f frame, err error) {
-	file, err := os.Open(path)
+	file, err := openSegmentPath(path)
 	if err != nil {
 		return nil, frame{}, err
 	}
 	defer file.Close() //nolint:errcheck // read only
-	info, err := file.Stat()
-	if err != nil {
-		return nil, frame{}, err
-	}
-	tail := make([]byte, min(info.Size(), MaxLine+1))
-	if _, err := file.ReadAt(tail, info.Size()-int64(len(tail))); err != nil {
+	tail := make([]byte, min(file.size, MaxLine+1))
+	if _, err := file.ReadAt(tail, file.size-int64(len(tail))); err != nil {
 		return nil, frame{}, err
 	}
 	tail, ended := bytes.CutSuffix(tail, []byte{'\n'})
@@ -253,6 +249,14 @@ func (r *recovered) cutOff(dir string) error {
 			return err
 		}
 	}
+	if err := removeIfPresent(filepath.Join(dir, segmentDraft)); err != nil {
+		return fmt.Errorf("removing an unfinished compression: %w", err)
+	}
+	if r.state != nil {
+		if err := makePlain(filepath.Join(dir, segmentName(r.state.first))); err != nil {
+			return fmt.Errorf("decompressing the last segment: %w", err)
+		}
+	}
 	if r.state == nil || r.state.torn == 0 {
 		return nil
 	}
@@ -271,11 +275,11 @@ func (r *recovered) cutOff(dir string) error {
 func (r *recovered) closedOnes(dir string, firsts []uint64) error {
 	for i, first := range firsts[:len(firsts)-1] {
 		path := filepath.Join(dir, segmentName(first))
-		info, err := os.Stat(path)
+		size, compressed, err := measureSegment(path)
 		if err != nil {
 			return fmt.Errorf("looking at the audit log: %w", err)
 		}
-		r.segments = append(r.segments, segment{first: first, last: firsts[i+1] - 1, size: info.Size(), closed: true})
+		r.segments = append(r.segments, segment{first: first, last: firsts[i+1] - 1, size: size, compressed: compressed, closed: true})
 	}
 	if len(r.segments) == 0 {
 		return nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/deputy-id/deputy/identity"
@@ -14,7 +13,7 @@ import (
 // houseEvery is how often the house looks for segments to remove. It also looks when a segment is finished.
 const houseEvery = time.Minute
 
-// house removes segments after their time.
+// house compresses finished segments and removes them after their time.
 type house struct {
 	log  *Log
 	kick chan struct{}
@@ -35,6 +34,9 @@ func (h *house) run(ctx context.Context) {
 	for {
 		if err := h.clean(ctx); err != nil && ctx.Err() == nil {
 			h.log.logger.Warn("removing old segments of the audit log; it is tried again in a minute", "error", err)
+		}
+		if h.log.compressNext(ctx) {
+			h.nudge()
 		}
 		select {
 		case <-h.kick:
@@ -74,9 +76,8 @@ func (h *house) clean(ctx context.Context) error {
 	h.log.catalog.removeBefore(segments[n].first)
 	for _, s := range segments[:n] {
 		err = errors.Join(err, h.log.indexes.forget(s.first)) // somebody may have asked meanwhile
-		if gone := os.Remove(h.log.catalog.path(s.first)); !errors.Is(gone, os.ErrNotExist) {
-			err = errors.Join(err, gone)
-		}
+		path := h.log.catalog.path(s.first)
+		err = errors.Join(err, removeIfPresent(path+compressedSuffix), removeIfPresent(path))
 	}
 	return errors.Join(err, syncFolder(h.log.catalog.dir))
 }
@@ -101,7 +102,7 @@ func (h *house) outdated(segments []segment) (n int, err error) {
 		if s.last >= unread && total <= o.HardBytes {
 			break
 		}
-		total -= s.size
+		total -= s.diskBytes()
 		n++
 	}
 	return n, nil
@@ -119,7 +120,7 @@ func (h *house) unread() uint64 {
 
 // endOf is when the segment before this one was finished: when this one was begun.
 func (h *house) endOf(next segment) (identity.Instant, error) {
-	f, err := os.Open(h.log.catalog.path(next.first))
+	f, err := openSegmentPath(h.log.catalog.path(next.first))
 	if err != nil {
 		return 0, err
 	}
@@ -137,7 +138,7 @@ func (h *house) endOf(next segment) (identity.Instant, error) {
 
 func bytesOf(segments []segment) (n int64) {
 	for _, s := range segments {
-		n += s.size
+		n += s.diskBytes()
 	}
 	return n
 }

@@ -15,12 +15,14 @@ import (
 
 // Names inside the folder of a log. A segment's name is the sequence number of its first record.
 const (
-	segmentSuffix = ".jsonl"
-	indexSuffix   = ".index"
-	nameDigits    = 20
-	lockFile      = "lock"
-	peersFile     = "peers.jsonl"
-	sinksFolder   = "sinks"
+	segmentSuffix    = ".jsonl"
+	compressedSuffix = ".zst" // after segmentSuffix
+	segmentDraft     = "segment.tmp"
+	indexSuffix      = ".index"
+	nameDigits       = 20
+	lockFile         = "lock"
+	peersFile        = "peers.jsonl"
+	sinksFolder      = "sinks"
 )
 
 func segmentName(first uint64) string { return fmt.Sprintf("%0*d%s", nameDigits, first, segmentSuffix) }
@@ -44,16 +46,22 @@ func segmentNames(folder fs.FS) (firsts []uint64, strays []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, e := range entries {
-		name := e.Name()
+	// A listing can miss both names of a segment that is compressed meanwhile. The next listing then has it.
+	again, err := fs.ReadDir(folder, ".")
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, e := range append(entries, again...) {
+		name := strings.TrimSuffix(e.Name(), compressedSuffix)
 		if first, ok := parseSegmentName(name); ok {
 			firsts = append(firsts, first)
 		} else if strings.HasSuffix(name, segmentSuffix) && name != peersFile {
-			strays = append(strays, name)
+			strays = append(strays, e.Name())
 		}
 	}
 	slices.Sort(firsts)
-	return firsts, strays, nil
+	slices.Sort(strays)
+	return slices.Compact(firsts), slices.Compact(strays), nil
 }
 
 // file is what the writer asks of a segment. Tests put one that fails in its place.
@@ -89,6 +97,16 @@ type segment struct {
 	last   uint64 // committed
 	size   int64  // committed: what lies beyond may be half a line
 	closed bool   // nothing will be added
+
+	compressed int64 // size of the compressed file; 0 while the segment is plain
+}
+
+// diskBytes is what retention counts. It includes the index of a compressed segment, where the index is a notable share.
+func (s segment) diskBytes() int64 {
+	if s.compressed == 0 {
+		return s.size
+	}
+	return s.compressed + (s.size/blockBytes+1)*blockLength
 }
 
 // catalog is what has been committed. The writer changes it, everybody reads it.
@@ -103,8 +121,8 @@ type catalog struct {
 	ended    bool          // nothing more will come
 }
 
-// commit publishes that a segment has grown, or begun, up to a record.
-func (c *catalog) commit(first, last uint64, size int64, head Hash) {
+// commit publishes that a segment has grown, or begun, up to a record. It reports whether that finished a segment.
+func (c *catalog) commit(first, last uint64, size int64, head Hash) (finished bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n := len(c.segments)
@@ -113,13 +131,22 @@ func (c *catalog) commit(first, last uint64, size int64, head Hash) {
 		c.segments[n-1].last, c.segments[n-1].size = last, size
 	} else {
 		if n > 0 {
-			c.segments[n-1].closed = true
+			c.segments[n-1].closed, finished = true, true
 		}
 		c.bytes += size
 		c.segments = append(c.segments, segment{first: first, last: last, size: size})
 	}
 	c.head = head
 	c.wakeAll()
+	return finished
+}
+
+func (c *catalog) setCompressed(first uint64, size int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i := slices.IndexFunc(c.segments, func(s segment) bool { return s.first == first }); i >= 0 {
+		c.segments[i].compressed = size
+	}
 }
 
 func (c *catalog) end() {

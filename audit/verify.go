@@ -13,10 +13,14 @@ import (
 )
 
 // Verify reads a log from its first to its last record and reports what is wrong with it. The log may be in use. An error
-// means that it could not be read.
+// means that it could not be read. If dir names a segment file, Verify checks only that segment.
 func Verify(ctx context.Context, dir string, o VerifyOptions) (*Report, error) {
-	if _, err := os.Stat(dir); err != nil {
+	info, err := os.Stat(dir)
+	if err != nil {
 		return nil, fmt.Errorf("verifying the audit log: %w", err)
+	}
+	if !info.IsDir() {
+		return verifyFile(ctx, dir, o)
 	}
 	return patiently(func() (*Report, error) { return verify(ctx, os.DirFS(dir), o) })
 }
@@ -47,7 +51,7 @@ func verify(ctx context.Context, folder fs.FS, o VerifyOptions) (*Report, error)
 	}
 	v.summon(o.Checkpoints)
 	for i, first := range firsts {
-		if err := v.segment(ctx, first, i == len(firsts)-1); err != nil {
+		if err := v.segment(ctx, segmentName(first), first, i == len(firsts)-1); err != nil {
 			return nil, fmt.Errorf("verifying the audit log: %s: %w", segmentName(first), err)
 		}
 		if v.broken {
@@ -95,8 +99,13 @@ func (v *verifier) bad(flaw Flaw, format string, args ...any) {
 	v.problem(Problem{File: v.file, Line: v.line, Sequence: v.chain.sequence + 1, Flaw: flaw, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (v *verifier) segment(ctx context.Context, first uint64, last bool) error {
-	f, err := v.folder.Open(segmentName(first))
+func (v *verifier) segment(ctx context.Context, name string, first uint64, last bool) error {
+	f, err := openSegment(v.folder, name)
+	if errors.Is(err, ErrCorrupt) {
+		v.broken = true
+		v.problem(Problem{File: segmentName(first) + compressedSuffix, Sequence: first, Flaw: FlawMalformed, Detail: err.Error()})
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -107,7 +116,7 @@ func (v *verifier) segment(ctx context.Context, first uint64, last bool) error {
 	}
 	r := v.reader
 	r.Reset(lines)
-	v.file, v.line, v.index = segmentName(first), 0, index{}
+	v.file, v.line, v.index = f.name, 0, index{}
 	if v.report.Records == 0 {
 		v.chain.sequence = first - 1
 		v.report.First = first
@@ -123,6 +132,10 @@ func (v *verifier) segment(ctx context.Context, first uint64, last bool) error {
 			return nil
 		}
 		v.line++
+		if errors.Is(err, ErrCorrupt) {
+			v.bad(FlawMalformed, "%v", err)
+			return nil
+		}
 		if errors.Is(err, bufio.ErrBufferFull) {
 			v.bad(FlawMalformed, "the line is too long for a record")
 			return nil

@@ -239,7 +239,9 @@ func (w *writer) flush() error {
 			return err // the records are there, but nobody is told that they are safe
 		}
 	}
-	w.log.catalog.commit(w.first, w.written.sequence, w.size, w.written.head)
+	if w.log.catalog.commit(w.first, w.written.sequence, w.size, w.written.head) {
+		w.log.house.nudge()
+	}
 	if w.made != nil {
 		w.log.checkpoints.publish(*w.made)
 		w.made = nil
@@ -274,7 +276,6 @@ func (w *writer) rotate() error {
 	old := w.log.syncer.replace(f, mark{sequence: w.written.sequence, head: w.written.head})
 	w.file, w.first, w.size, w.begun, w.stuck = f, first, 0, time.Now(), false
 	w.header()
-	w.log.house.nudge()
 	if err := old.Close(); err != nil { // all of it is synced
 		w.log.logger.Warn("closing a finished segment of the audit log", "error", err)
 	}

@@ -72,6 +72,8 @@ audit:
   sync: batched # always
   full: block # drop-and-count
   segment_mib: 64
+  # The first limit reached applies. One record a second takes about 7 MB a day, so 10 GiB hold 90 days
+  # at 14 records/s, and 36 hours at 1,000.
   retention_days: 90
   retention_mib: 10240
   checkpoint_seconds: 1

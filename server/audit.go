@@ -48,7 +48,9 @@ func (s *Server) openAudit() error {
 		Patience: auditPatience, SegmentBytes: int64(c.SegmentMiB) * mebibyte,
 		RetainAge: time.Duration(c.RetentionDays) * 24 * time.Hour, RetainBytes: int64(c.RetentionMiB) * mebibyte,
 		CheckpointEvery: time.Duration(c.CheckpointSeconds) * time.Second, OnCheckpoint: t.tell, PeerKey: t.keyOf,
-		Now: s.clock, Logger: s.logger.With("component", "audit"), Registerer: s.registry,
+		// The first release cannot read compressed segments, and a node may return to it until the format is 2.
+		Compress: func() bool { return s.fsm.View().Format() >= 2 },
+		Now:      s.clock, Logger: s.logger.With("component", "audit"), Registerer: s.registry,
 	}
 	if c.Sync == string(audit.SyncAlways) {
 		o.Sync = audit.SyncAlways

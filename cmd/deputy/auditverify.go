@@ -84,9 +84,10 @@ func (a *app) auditVerify() *cobra.Command {
 	var keys string
 	var peers []string
 	cmd := &cobra.Command{
-		Use:   "verify [DIR]",
+		Use:   "verify [DIR|FILE]",
 		Short: "Check a node's audit log, record by record, and name the first bad one",
 		Long: `Check a node's audit log: its folder, or a copy of it (default: the current folder).
+Given one segment (.jsonl or .jsonl.zst), the command checks only the records in that file.
 
 Every change of a byte is found, and every record that is missing, at the end as well: the file head beside the
 segments says how far the log reaches, signed by the node. Copy it first where the node is running.
@@ -141,8 +142,12 @@ func isFolder(path string) bool {
 }
 
 func (a *app) showReport(dir string, r *audit.Report) error {
+	label, verdict := "Folder", "The log is whole."
+	if !isFolder(dir) {
+		label, verdict = "File", "The records in this file are intact. Verify the folder to detect missing records."
+	}
 	err := a.show(r, func(s *sheet) {
-		s.field("Folder", dir)
+		s.field(label, dir)
 		s.field("Node", r.Node)
 		s.field("Log", r.Log)
 		s.field("Records", fmt.Sprintf("%d, from %d to %d, in %d files", r.Records, r.First, r.Last, r.Segments))
@@ -173,7 +178,7 @@ func (a *app) showReport(dir string, r *audit.Report) error {
 		return fmt.Errorf("the audit log is not whole: %s", r.Problems[0].String())
 	}
 	if a.output == formatTable {
-		_, err = fmt.Fprintln(a.out, "The log is whole.")
+		_, err = fmt.Fprintln(a.out, verdict)
 	}
 	return err
 }
