@@ -40,7 +40,7 @@ CONCURRENT := ./revocation/... ./proofs/... ./tokens/... ./fsm/... ./cluster/...
 # The go command stamps nothing in a second worktree of a repository.
 COMMIT := $(shell git rev-parse --short=12 HEAD 2>/dev/null | tr -d '\n' && (git diff --quiet HEAD 2>/dev/null || echo +changes))
 
-.PHONY: build run test record race cover fuzz fuzz-long bench microbench lint fmt check faults robustness sim upgrade testdata chains mutants long clean help
+.PHONY: build run test record race cover fuzz fuzz-long bench microbench lint fmt check faults idle robustness sim upgrade testdata chains mutants long clean help
 
 build: ## build ./bin/deputy
 	$(GO) build -trimpath -buildvcs=$(VCS) -ldflags '-X main.buildCommit=$(COMMIT)' -o $(BIN) ./cmd/deputy
@@ -111,6 +111,9 @@ check: lint test ## what a change must pass
 
 faults: ## kill -9 of real nodes under load, joins, restarts (FAULT_ROUNDS=20, FAULT_NODES=3)
 	DEPUTY_FAULTS=1 DEPUTY_FAULT_ROUNDS=$(FAULT_ROUNDS) DEPUTY_FAULT_NODES=$(FAULT_NODES) $(GO) test -count=1 -timeout 30m -v -run . ./internal/faults/
+
+idle: ## CPU time of three idle nodes against three idle members of etcd (needs etcd and etcdctl)
+	DEPUTY_IDLE=1 $(GO) test -count=1 -timeout 10m -v -run TestIdleNodes ./internal/faults/
 
 upgrade: ## a cluster of the first release is upgraded under load, taken back, and upgraded again
 	DEPUTY_UPGRADE=1 $(GO) test -count=1 -timeout 20m -v -run TestRollingUpgradeAndBack ./internal/faults/

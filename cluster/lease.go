@@ -57,8 +57,11 @@ type LeaseOptions struct {
 	Applied func() uint64
 
 	// Member reports whether this node still is one that may speak; one that is removed, or barred from leases on
-	// its way there, holds none. It is called every leaseWatch.
+	// its way there, holds none. It is called within leaseWatch of a change.
 	Member func() bool
+
+	// Changed returns a channel that is closed when the result of Member may have changed. If it is nil, Run polls.
+	Changed func() <-chan struct{}
 
 	// CheckClock reports whether this node's wall clock agrees with the time that the applied tick carries; the
 	// question was asked so long ago. A node with a wrong clock holds no lease: it would mint tokens that outlive
@@ -76,6 +79,11 @@ type LeaseOptions struct {
 
 	// Glance is a clock that is never behind Now and cheaper, for Holds: NewGlance. Now itself where nil.
 	Glance func() time.Duration
+
+	// Wall and Size are the wall clock and the number of members. With both, the nodes of a small cluster begin their
+	// rounds together and share one tick. They only make a round begin earlier and never affect when a lease ends.
+	Wall func() time.Time
+	Size func() int
 
 	// Renew is the time between the starts of two rounds; DefaultLeaseRenewal where zero, and never more than a
 	// fifth of Δ.
@@ -222,7 +230,7 @@ func (l *Lease) Forfeit(q *Quarantine) {
 // Surrendered reports whether the lease has ended for good.
 func (l *Lease) Surrendered() bool { return l.surrendered.Load() && l.Until() == 0 }
 
-// Recheck ends the lease now if this node is no longer a member that may speak. Run looks for itself every
+// Recheck ends the lease now if this node is no longer a member that may speak. Run looks for itself within
 // leaseWatch; who has just applied such a change need not wait for that.
 func (l *Lease) Recheck() {
 	if l.o.Member() {

@@ -21,6 +21,8 @@ type leaseNode struct {
 	applied  func(ctx context.Context, index uint64) error
 	ask      func(ctx context.Context) (uint64, error)
 	removed  atomic.Bool
+	size     func() int
+	changed  func() <-chan struct{}
 	clock    func(time.Duration) error
 	duration time.Duration
 	own      atomic.Uint64 // index that its state machine has applied
@@ -40,6 +42,9 @@ func (n *leaseNode) lease() *cluster.Lease {
 		WaitApplied: func(ctx context.Context, index uint64) error { return n.applied(ctx, index) },
 		Applied:     n.own.Load,
 		Member:      func() bool { return !n.removed.Load() },
+		Changed:     n.changed,
+		Wall:        time.Now,
+		Size:        n.size,
 		CheckClock:  n.clock,
 		Duration:    func() time.Duration { return n.duration },
 		Now:         func() time.Duration { return time.Since(n.started) + time.Duration(n.leapt.Load()) },
@@ -537,4 +542,36 @@ func TestBootTimeMovesOn(t *testing.T) {
 	before := cluster.BootTime()
 	require.GreaterOrEqual(t, cluster.BootTime(), before)
 	require.Positive(t, before)
+}
+
+func TestMembershipIsCheckedOnlyAfterAChange(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		n, changed := newLeaseNode(), make(chan struct{})
+		n.changed = func() <-chan struct{} { return changed }
+		l := n.lease()
+		run(t, l)
+		time.Sleep(110 * time.Millisecond) // virtual
+		n.removed.Store(true)
+		time.Sleep(500 * time.Millisecond)
+		require.NoError(t, l.Check(), "nothing polls between two rounds")
+		close(changed)
+		virtualtime.Wait()
+		require.Equal(t, cluster.LossRemoved, l.State().Reason)
+	})
+}
+
+func TestNodesOfASmallClusterShareTicks(t *testing.T) {
+	for size, want := range map[int]uint64{3: 10, 10: 30} {
+		virtualtime.Test(t, func(t *testing.T) {
+			n := newLeaseNode()
+			n.ask, n.size = cluster.NewTicks(n.ask).Commit, func() int { return size }
+			for range 3 {
+				run(t, n.lease())
+				time.Sleep(250 * time.Millisecond) // virtual
+			}
+			before := n.index.Load()
+			time.Sleep(10 * time.Second)
+			require.Equal(t, want, n.index.Load()-before, "ticks for three of %d members", size)
+		})
+	}
 }

@@ -28,11 +28,18 @@ func (l *Lease) Run(ctx context.Context) error {
 	defer next.Stop()
 	watch := time.NewTicker(leaseWatch)
 	defer watch.Stop()
+	var changed <-chan struct{}
+	due := watch.C // nil while nothing has changed: a ticker without a receiver does not wake the process
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-watch.C:
+		case <-changed:
+			changed, due = nil, watch.C
+		case <-due:
+			if l.o.Changed != nil {
+				changed, due = l.o.Changed(), nil // before Recheck, so that no change is missed
+			}
 			l.Recheck()
 		case <-next.C:
 			interval, duration := l.interval()
@@ -52,10 +59,23 @@ func (l *Lease) Run(ctx context.Context) error {
 			if r.err != nil {
 				next.Reset(interval / 4) // sooner, while the old lease still runs
 			} else {
-				next.Reset(max(0, interval-(l.o.Now()-r.asked)))
+				next.Reset(l.untilNextRound(interval, l.o.Now()-r.asked))
 			}
 		}
 	}
+}
+
+// maxAligned is the largest cluster whose nodes renew together. A larger one spreads its requests over the interval.
+const maxAligned = 9
+
+// untilNextRound is the pause after a successful round. Aligned rounds begin at multiples of interval on the wall clock.
+func (l *Lease) untilNextRound(interval, took time.Duration) time.Duration {
+	pause := max(0, interval-took)
+	if l.o.Wall == nil || l.o.Size == nil || l.o.Size() > maxAligned {
+		return pause
+	}
+	now := l.o.Wall()
+	return min(pause, now.Truncate(interval).Add(interval).Sub(now))
 }
 
 // interval is the time between the starts of two rounds, and Δ.

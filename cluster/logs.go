@@ -7,6 +7,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -42,6 +43,9 @@ func slogLevel(level hclog.Level) slog.Level {
 
 func (b *hclogBridge) Log(level hclog.Level, msg string, args ...any) {
 	to := slogLevel(level)
+	if slices.Contains(args, any(errParkedTooLong)) {
+		to = slog.LevelDebug
+	}
 	if !b.logger.Enabled(context.Background(), to) {
 		return
 	}

@@ -30,7 +30,7 @@ type Node struct {
 	self   Member
 
 	raft      atomic.Pointer[raft.Raft] // nil before Start
-	transport *raft.NetworkTransport
+	transport *parkingTransport
 	pilot     *pilot
 
 	joinHandler JoinHandler
@@ -246,7 +246,9 @@ func (n *Node) start(ctx context.Context) error {
 	logger := newHclog(n.o.Logger, "raft")
 	transport := TransportConfig()
 	transport.ServerAddressProvider, transport.Stream, transport.Logger = byID{}, newStream(n.port, n.o.NodeID), logger
-	n.transport = raft.NewNetworkTransportWithConfig(transport)
+	parking := NewParking(func() bool { r := n.raft.Load(); return r != nil && r.State() == raft.Leader }, background.Done())
+	n.stores.logs = parking.Watch(n.stores.logs)
+	n.transport = &parkingTransport{raft.NewNetworkTransportWithConfig(transport), parking}
 	r, err := n.openRaft()
 	if err != nil {
 		return err

@@ -171,11 +171,17 @@ func (d *denials) run(ctx context.Context) error {
 	defer round.Stop()
 	defer sweep.Stop()
 	for {
+		var due <-chan time.Time // a ticker without a receiver does not wake an idle process
+		d.mu.Lock()
+		if len(d.repeats) > 0 {
+			due = round.C
+		}
+		d.mu.Unlock()
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-d.wake:
-		case <-round.C:
+		case <-due:
 			d.repeat()
 		case <-sweep.C:
 			d.sweep()

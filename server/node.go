@@ -95,6 +95,9 @@ func (a *joinAnswer) peers() cluster.Peers {
 
 func (s *Server) leaseOptions(renewal time.Duration) cluster.LeaseOptions {
 	return cluster.LeaseOptions{
+		Changed: s.fsm.Changed,
+		Wall:    time.Now,
+		Size:    func() int { return len(s.fsm.View().Members()) },
 		Ask: func(ctx context.Context) (index uint64, err error) {
 			answer, err := s.node.CallLeader(ctx, methodTick, nil)
 			if err != nil {

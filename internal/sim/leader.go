@@ -158,6 +158,9 @@ func (n *node) isMember(id string) bool {
 // leaseOptions mirrors server.Server.leaseOptions.
 func (n *node) leaseOptions() cluster.LeaseOptions {
 	return cluster.LeaseOptions{
+		Changed: n.fsm.Changed,
+		Wall:    n.clock.wall,
+		Size:    func() int { return len(n.fsm.View().Members()) },
 		Ask: func(ctx context.Context) (uint64, error) {
 			answer, err := n.callLeader(ctx, tickRequest{})
 			if err != nil {

@@ -97,7 +97,8 @@ func (l *lab) start(m *machine) (*node, error) {
 	}
 	n.port = l.net.open(m.id, n.serve)
 	n.transport.port = n.port
-	r, err := raft.NewRaft(l.raftConfig(m.id), &serialFSM{FSM: n.fsm, mu: &n.applying}, m.disk, m.disk, m.disk, n.transport)
+	n.transport.parking = cluster.NewParking(func() bool { <-n.up; return n.raft.State() == raft.Leader }, n.port.ctx.Done())
+	r, err := raft.NewRaft(l.raftConfig(m.id), &serialFSM{FSM: n.fsm, mu: &n.applying}, n.transport.parking.Watch(m.disk), m.disk, m.disk, n.transport)
 	if err != nil {
 		n.port.close()
 		return nil, fmt.Errorf("starting raft at %s: %w", m.id, err)

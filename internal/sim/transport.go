@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/deputy-id/deputy/cluster"
 )
 
 // transport lets raft speak over a port. It pipelines nothing, as the real one is set up not to.
 type transport struct {
 	port     *port
+	parking  *cluster.Parking
 	incoming chan raft.RPC
 
 	mu        sync.Mutex
@@ -60,9 +63,9 @@ func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
 	copied := *request
-	return ask(t, to, raftCall{command: &copied}, response)
+	return t.parking.Append(id, request, response, func() error { return ask(t, to, raftCall{command: &copied}, response) })
 }
 
 func (t *transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
