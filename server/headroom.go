@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -19,9 +20,9 @@ const (
 
 	ordinaryGCPercent = 100 // Go's own
 	// mostGCPercent and headroomLook bound how far the heap may overshoot where what lives grows many times over: the percent
-	// of before counts until the next look.
+	// of before counts until the next look. Each collection causes a look, too.
 	mostGCPercent = 1000
-	headroomLook  = 100 * time.Millisecond
+	headroomLook  = time.Second
 	// headroomStep is the part by which the percent must change for the world to be stopped, some tens of microseconds.
 	headroomStep = 10
 )
@@ -41,7 +42,7 @@ func KeepHeadroom(ctx context.Context, available int64) {
 	defer func() { debug.SetGCPercent(before) }()
 	ticker := time.NewTicker(headroomLook)
 	defer ticker.Stop()
-	alive := newLiving()
+	alive, collected := newLiving(), nextCollection()
 	for percent := ordinaryGCPercent; ; {
 		if next := nextGCPercent(percent, alive.bytes(), room); next != percent {
 			debug.SetGCPercent(next)
@@ -51,8 +52,18 @@ func KeepHeadroom(ctx context.Context, available int64) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
+		case <-collected:
+			collected = nextCollection()
 		}
 	}
+}
+
+// nextCollection returns a channel that is closed after a garbage collection.
+func nextCollection() <-chan struct{} {
+	collected := make(chan struct{})
+	// The object holds a pointer, so the allocator does not pack it together with live objects.
+	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected)
+	return collected
 }
 
 // nextGCPercent is the GOGC after percent, by which the heap is collected once it has grown by room, or by what lives where that
