@@ -73,6 +73,9 @@ type Options struct {
 	Introspections Introspections
 	// UnrecordedAnswers has answers go out whose record can't be written; they are counted. Optional: there is none then.
 	UnrecordedAnswers bool
+	// Suspect returns why the state may be wrong, and not only old. The node then answers nothing but its status. Optional.
+	Suspect func() error
+
 	// TrustedProxies are the peers whose X-Forwarded-For is believed. Optional: none.
 	TrustedProxies []netip.Prefix
 	Version        string // optional; shown in the OpenAPI document

@@ -87,6 +87,12 @@ func (a *API) run(c *call) error {
 	if err := c.checkCoding(); err != nil {
 		return err
 	}
+	if c.lease == 0 && a.Suspect != nil && c.route.Name != "getFreshness" {
+		if err := a.Suspect(); err != nil {
+			return identity.Errorf(identity.CodeNotFresh, "this node can't rely on its state").
+				WithHint("ask another node; `deputy cluster status` there shows the cause and the remedy")
+		}
+	}
 	if c.origin != nil {
 		// Before the client is looked up: the view of a node that does not lead yet may lack what made, or
 		// deleted, the client's credential.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,9 +40,32 @@ func differences(a, b Digest) (parts []string) {
 
 // agreement is what this node knows about how its state compares with the others'.
 type agreement struct {
-	confirmed atomic.Bool  // another member had the same digest, and no dispute is open
+	confirmed atomic.Bool // the last comparison let this node rely on its state
+	attested  atomic.Bool // another member has had the same digest since this process started
+	dispute   atomic.Pointer[dispute]
 	due       atomic.Int64 // boot time of the next comparison
 	ticks     chan uint64  // indexes to compare in the background
+}
+
+// dispute is a difference that no majority has decided. A dissenter's silence does not end it.
+type dispute struct {
+	dissenters []string
+	err        error
+}
+
+// digestAnswer is a witness's digest.
+type digestAnswer struct {
+	Digest   Digest `json:"digest"`
+	Attested bool   `json:"attested"`
+}
+
+// Suspect returns why this node's state may be wrong, as opposed to old: it is in quarantine, or in a dispute.
+func (n *Node) Suspect() error {
+	err := n.checkQuarantine()
+	if d := n.agreement.dispute.Load(); err == nil && d != nil {
+		return d.err
+	}
+	return err
 }
 
 // ConfirmState returns nil if this node may rely on its state at index, which is a tick that it has applied. Every lease
@@ -91,14 +115,21 @@ func (n *Node) compareState(ctx context.Context, index uint64) error {
 	case outvoted:
 		return n.quarantine(LossDiverged, p.describe(index)+", and they are the majority")
 	case disputed:
-		err := errors.New(p.describe(index) + ", and no majority decides; start the other members, or stop the damaged one")
-		if n.agreement.confirmed.Swap(false) {
-			n.logger.Error("this node no longer renews its lease", "error", err)
+		n.agreement.confirmed.Store(false)
+		if dissenters := p.dissenters(); dissenters != nil {
+			err := errors.New(p.describe(index) + ", and no majority decides; start the other members, or stop the damaged one and restart the intact one")
+			if n.agreement.dispute.Swap(&dispute{dissenters, err}) == nil {
+				n.logger.Error("this node answers no client until the difference is decided", "error", err)
+			}
 		}
-		return err
+		return cmp.Or(n.Suspect(), errors.New("this node's state was disputed a moment ago"))
 	case unwitnessed:
 		return fmt.Errorf("no other member has confirmed this node's state at index %d", index)
 	}
+	if p.count(own) > 1 {
+		n.agreement.attested.Store(true)
+	}
+	n.agreement.dispute.Store(nil)
 	n.agreement.confirmed.Store(true)
 	n.agreement.due.Store(int64(BootTime() + compareEvery))
 	return nil
@@ -126,11 +157,14 @@ func (n *Node) witnesses() (ids []string, soleVoter bool) {
 func (n *Node) pollDigests(ctx context.Context, index uint64, own Digest) *poll {
 	type answer struct {
 		member string
-		digest Digest
-		err    error
+		digestAnswer
+		err error
 	}
 	ids, soleVoter := n.witnesses()
 	p := &poll{own: own, size: len(ids), digests: map[string]Digest{}, supported: soleVoter}
+	if d := n.agreement.dispute.Load(); d != nil {
+		p.awaited = slices.DeleteFunc(slices.Clone(d.dissenters), func(id string) bool { return !slices.Contains(ids, id) })
+	}
 	if i := slices.Index(ids, n.o.NodeID); i >= 0 {
 		p.digests[n.o.NodeID], ids = own, slices.Delete(ids, i, i+1)
 	}
@@ -147,7 +181,10 @@ func (n *Node) pollDigests(ctx context.Context, index uint64, own Digest) *poll 
 		case errors.Is(a.err, ErrUnknownMethod): // the first release has no digest, and abstains
 			p.size, p.supported = p.size-1, true
 		case a.err == nil:
-			p.digests[a.member], p.supported = a.digest, true
+			p.digests[a.member], p.supported = a.Digest, true
+			if n.agreement.attested.Load() && !a.Attested {
+				p.doubted = append(p.doubted, a.member)
+			}
 		}
 		if p.majority() != nil {
 			break
@@ -156,11 +193,11 @@ func (n *Node) pollDigests(ctx context.Context, index uint64, own Digest) *poll 
 	return p
 }
 
-func (n *Node) askDigest(ctx context.Context, member string, index uint64) (digest Digest, err error) {
+func (n *Node) askDigest(ctx context.Context, member string, index uint64) (digest digestAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, witnessWait)
 	defer cancel()
 	if err := n.greet(ctx, member); err != nil {
-		return nil, err
+		return digest, err
 	}
 	answer, err := n.client.call(ctx, member, methodDigest, encodeIndex(index))
 	if err == nil {
@@ -182,7 +219,7 @@ func (n *Node) serveDigest(ctx context.Context, from Member, body []byte) ([]byt
 	if !ok {
 		return nil, fmt.Errorf("no digest of index %d", index)
 	}
-	return json.Marshal(digest)
+	return json.Marshal(digestAnswer{digest, n.agreement.attested.Load()})
 }
 
 // poll holds the witnesses' digests at one index.
@@ -191,6 +228,8 @@ type poll struct {
 	size      int               // witnesses, without those that abstain
 	digests   map[string]Digest // by witness
 	supported bool              // another witness has answered, or this node needs none to commit
+	awaited   []string          // dissenters of the open dispute
+	doubted   []string          // witnesses that no member has agreed with, unlike this node; only as a majority do they count against it
 }
 
 type verdict int
@@ -208,12 +247,21 @@ func (p *poll) verdict() verdict {
 		return agreed
 	case majority != nil && p.size > 1: // one witness alone outvotes no member
 		return outvoted
-	case p.count(p.own) < len(p.digests):
+	case p.dissenters() != nil, slices.ContainsFunc(p.awaited, func(id string) bool { return p.digests[id] == nil }):
 		return disputed
 	case p.supported:
 		return agreed
 	}
 	return unwitnessed
+}
+
+func (p *poll) dissenters() (ids []string) {
+	for id, digest := range p.digests {
+		if differences(p.own, digest) != nil && !slices.Contains(p.doubted, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // majority returns the digest that more than half of the witnesses have, or nil.

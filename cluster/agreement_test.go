@@ -37,6 +37,22 @@ func TestOnlyAMajorityOutvotesAMember(t *testing.T) {
 	}
 }
 
+func TestSilenceEndsNoDispute(t *testing.T) {
+	own := Digest{"rows": 1}
+	p := &poll{own: own, size: 2, digests: map[string]Digest{"n1": own}, supported: true, awaited: []string{"n2"}}
+	require.Equal(t, disputed, p.verdict())
+	p.digests["n2"] = own
+	require.Equal(t, agreed, p.verdict())
+}
+
+func TestARestartedMemberAloneDoesNotStopAnAttestedOne(t *testing.T) {
+	own, other := Digest{"rows": 1}, Digest{"rows": 2}
+	p := &poll{own: own, size: 3, digests: map[string]Digest{"n1": own, "n2": other}, supported: true, doubted: []string{"n2", "n3"}}
+	require.Equal(t, agreed, p.verdict())
+	p.digests["n3"] = other
+	require.Equal(t, outvoted, p.verdict())
+}
+
 func TestOnlyAWatermarkOfAnEarlierRunMakesAFolderOutdated(t *testing.T) {
 	w := &watermarks{path: "on disk", startedAt: 40, greeted: map[string]bool{}}
 	require.Empty(t, w.check("n2", 40))

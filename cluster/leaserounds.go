@@ -93,7 +93,7 @@ func (l *Lease) renew(ctx context.Context, asked time.Duration) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case loss.reason == LossRemoved, loss.reason == LossClock:
+	case loss.reason == LossRemoved, loss.reason == LossClock, loss.reason == LossUnconfirmed && asked >= l.grant.Load().noted:
 		l.end(loss) // the lease that runs is no good either
 	case !l.surrendered.Load() && asked >= l.grant.Load().noted: // else a later round has succeeded
 		l.loss.Store(loss)

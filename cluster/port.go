@@ -29,7 +29,7 @@ type port struct {
 	perIP      map[string]int
 
 	raft      chan net.Conn // to raft's transport
-	admitRaft func(ctx context.Context, member string) error
+	admitRaft func(ctx context.Context, member string, inbound bool) error
 	rpc       func(ctx context.Context, conn *peerConn)
 	join      func(ctx context.Context, conn *peerConn)
 }
@@ -137,7 +137,7 @@ func (p *port) serve(ctx context.Context, raw net.Conn, release func()) {
 	}
 	switch protocol {
 	case protocolRaft:
-		if m, ok := p.roster.memberByKey(conn.key); !ok || p.admitRaft(ctx, m.ID) != nil {
+		if m, ok := p.roster.memberByKey(conn.key); !ok || p.admitRaft(ctx, m.ID, true) != nil {
 			_ = conn.Close()
 			return
 		}

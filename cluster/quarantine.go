@@ -20,7 +20,7 @@ func (q *Quarantine) Error() string { return q.Detail }
 // quarantine withdraws this node until its process ends. The first cause counts.
 func (n *Node) quarantine(reason, cause string) error {
 	q := &Quarantine{Reason: reason, Detail: cause + "; run `deputy cluster remove " + n.o.NodeID +
-		"`, move its data folder aside, and join again with a new node_id"}
+		"`, move its data folder aside, and join again with a new node_id (if no majority is left: deputy server --recover-quorum)"}
 	if n.quarantined.CompareAndSwap(nil, q) {
 		if n.o.OnQuarantine != nil {
 			n.o.OnQuarantine(q)

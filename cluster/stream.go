@@ -50,7 +50,7 @@ func (s *stream) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	if err := s.port.admitRaft(ctx, string(id)); err != nil {
+	if err := s.port.admitRaft(ctx, string(id), false); err != nil {
 		_ = conn.Close()
 		return nil, err
 	}

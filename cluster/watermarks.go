@@ -135,6 +135,9 @@ func (n *Node) saveWatermarks() {
 		err = privatefile.Replace(w.path, data)
 	}
 	if err != nil {
+		w.mu.Lock()
+		w.changed = true
+		w.mu.Unlock()
 		n.logger.Warn("storing the watermarks", "error", err)
 	}
 }
@@ -161,14 +164,16 @@ func (n *Node) keepWatermarks(ctx context.Context) {
 }
 
 // admitRaft runs before raft uses a connection to or from a member.
-func (n *Node) admitRaft(ctx context.Context, member string) error {
+func (n *Node) admitRaft(ctx context.Context, member string, inbound bool) error {
 	select {
 	case <-n.watermarks.opened:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	// A member that has moved can call but can't be called. It must get through, or it could never announce its address.
-	_ = n.greet(ctx, member)
+	if err := n.greet(ctx, member); err != nil && !inbound {
+		return err
+	}
 	return n.checkQuarantine()
 }
 

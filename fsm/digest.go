@@ -24,13 +24,15 @@ func (f *FSM) Digest(index uint64) (Digest, bool) {
 
 // tableSums are the sums of the row hashes at one index, with the values that are in no table.
 type tableSums struct {
-	meta wireMeta
+	meta   wireMeta
+	format Format
 
 	agents, principals, applications, delegations, bars, revocations, policies, approvals, small uint64
 }
 
 func (s *state) sums() tableSums {
 	return tableSums{
+		format: s.format,
 		meta: wireMeta{
 			Index: s.index, Time: s.time, Generation: s.generation, Horizon: s.horizon, Settings: *s.settings, Gone: s.gone,
 			Closed: s.closed, Restoring: s.restoring, LongerLease: s.longerLease.wire(), LongerOffline: s.longerOffline.wire(),
@@ -46,7 +48,7 @@ func (t *tableSums) digest() Digest {
 	return Digest{
 		"settings": hashRow(&t.meta), "agents": t.agents, "principals": t.principals, "applications": t.applications,
 		"delegations": t.delegations, "withdrawals": t.bars, "revocations": t.revocations, "policies": t.policies,
-		"approvals": t.approvals, "members and keys": t.small,
+		"approvals": t.approvals, "members and keys": t.small, "format": uint64(t.format),
 	}
 }
 

@@ -72,6 +72,8 @@ func TestAMemberWithAnotherStateWithdraws(t *testing.T) {
 			t.Logf("detected after %s", time.Since(began))
 			stop()
 
+			_, err = c.Hasty(victim).Settings(t.Context())
+			require.True(t, isStatus(err, 503), "it serves no read from a wrong state: %v", err)
 			nodes, err := c.Client(intact...).Status(t.Context())
 			require.NoError(t, err)
 			require.False(t, nodes.Items[victim].Fresh)
