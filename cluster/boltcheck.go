@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"io"
 	"math"
 	"os"
 )
@@ -19,19 +18,13 @@ import (
 // so the file is looked at before bbolt is. The scan at opening reads every page anyway, as free pages are not
 // stored, so this costs no more than that does.
 //
-// The format is bbolt's version 2, in the byte order of the machine. Values carry no checksum: a log entry with a
-// flipped bit in it is not found here.
+// The format is bbolt's version 2, in the byte order of the machine. checkedLog and the seal protect the values.
 func checkBolt(path string) error {
-	f, err := os.Open(path)
+	b, err := openBolt(path)
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // read only
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	b := &boltFile{r: f, size: info.Size()}
+	defer b.r.Close() //nolint:errcheck // read only
 	if err := b.readMeta(); err != nil {
 		return err
 	}
@@ -59,17 +52,31 @@ const (
 var boltOrder = binary.NativeEndian
 
 type boltFile struct {
-	r        io.ReaderAt
+	r        *os.File
 	size     int64
 	pageSize int64
 	pages    uint64 // pages in use are below this number
 	root     uint64
 	freelist uint64
 	seen     []bool
+
+	transaction uint64 // id of the newest
 }
 
-// readMeta takes the newer of the two meta pages that is whole: a crash may have torn the other.
-func (b *boltFile) readMeta() error {
+func openBolt(path string) (*boltFile, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &boltFile{r: f, size: info.Size()}, nil
+}
+
+// readHeader takes the newer of the two meta pages that is whole: a crash may have torn the other.
+func (b *boltFile) readHeader() error {
 	if b.size == 0 {
 		return errors.New("it is empty")
 	}
@@ -100,6 +107,15 @@ func (b *boltFile) readMeta() error {
 	}
 	if !found {
 		return errors.New("it has no readable header: it was overwritten, or is another kind of file")
+	}
+	b.transaction = newest
+	return nil
+}
+
+// readMeta reads the header and checks it against the file's size.
+func (b *boltFile) readMeta() error {
+	if err := b.readHeader(); err != nil {
+		return err
 	}
 	if b.pages < 3 || b.pages > uint64(b.size/b.pageSize) {
 		return fmt.Errorf("it was cut short: it has %d bytes and should have %d pages of %d", b.size, b.pages, b.pageSize)

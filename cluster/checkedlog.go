@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 
 	"github.com/hashicorp/raft"
+	bolterrors "go.etcd.io/bbolt/errors"
 )
 
 // checkedLog adds a checksum to each entry of the log, and verifies it on every read. One changed byte could else bring back
@@ -14,7 +15,10 @@ import (
 //
 // The checksum lies in the entry's extensions, which nothing else uses and which versions without it pass over. Entries that
 // these have written have none, and are taken as they are.
-type checkedLog struct{ raft.LogStore }
+type checkedLog struct {
+	raft.LogStore
+	from uint64 // an entry at this index or later must have a checksum
+}
 
 var errDamagedEntry = errors.New("its checksum does not match: the disk has changed it")
 
@@ -45,12 +49,16 @@ func (l checkedLog) StoreLogs(entries []*raft.Log) error {
 }
 
 func (l checkedLog) GetLog(index uint64, entry *raft.Log) error {
-	if err := l.LogStore.GetLog(index, entry); err != nil {
+	*entry = raft.Log{} // the decoder skips a field whose name is damaged
+	switch err := l.LogStore.GetLog(index, entry); {
+	case errors.Is(err, raft.ErrLogNotFound), errors.Is(err, bolterrors.ErrDatabaseNotOpen):
 		return err
+	case err != nil:
+		return fmt.Errorf("entry %d of the log: %w: %w", index, errDamagedEntry, err)
 	}
 	given := entry.Extensions
 	entry.Extensions = nil
-	if len(given) == 0 {
+	if len(given) == 0 && index < l.from {
 		return nil
 	}
 	if sum := checksumOf(entry); string(given) != string(sum[:]) || entry.Index != index {

@@ -128,8 +128,8 @@ func (d *dataDir) claim(self nodeIdentity) error {
 	if err != nil {
 		return folderError("reading whose data folder this is", err)
 	}
-	if err := json.Unmarshal(data, &d.identity); err != nil || d.identity.NodeID == "" {
-		return corrupt(path, "doesn't say whose folder this is", "put it back from a copy of this node's folder, or else "+adviceRejoin)
+	if err := privatefile.DecodeJSON(data, &d.identity); err != nil || d.identity.NodeID == "" {
+		return corrupt(path, "is damaged and doesn't say whose folder this is", "put it back from a copy of this node's folder, or else "+adviceRejoin)
 	}
 	switch found := &d.identity; {
 	case found.Format > identityFormat:
@@ -149,7 +149,7 @@ func (d *dataDir) identify(as nodeIdentity) error {
 	if err != nil {
 		return fmt.Errorf("encoding %s: %w", d.file(identityFile), err)
 	}
-	if err := privatefile.Replace(d.file(identityFile), encoded); err != nil {
+	if err := privatefile.Replace(d.file(identityFile), privatefile.SumJSON(encoded)); err != nil {
 		return folderError("claiming the data folder", err)
 	}
 	d.identity = as

@@ -95,6 +95,12 @@ func spoil(t *testing.T, path string, change func(data []byte) []byte) {
 
 func flip(data []byte) []byte { data[len(data)/2] ^= 0x55; return data }
 
+// withoutSum is a JSON file as the first release wrote it.
+func withoutSum(data []byte) string {
+	_, fields, _ := strings.Cut(string(data), ",")
+	return "{" + fields
+}
+
 func garbage([]byte) []byte { return []byte("\x00 not what it was") }
 
 func snapshotsOf(t *testing.T, o Options) []string {
@@ -195,6 +201,7 @@ func TestNoDamageToTheLogEndsTheProcess(t *testing.T) {
 			}
 		}
 		require.NoError(t, os.WriteFile(path, data, 0o600))
+		require.NoError(t, dir.remove(sealFile)) // it would refuse every round after the first
 		s, err := openStores(dir, newDiskWatch(time.Minute, func(error) {}), newHclog(slog.New(slog.DiscardHandler), "raft"))
 		if err != nil {
 			require.ErrorIs(t, err, ErrCorruptFolder)
@@ -233,7 +240,7 @@ func TestLostSnapshotIsRefusedThoughTheLogIsEmpty(t *testing.T) {
 	require.NoError(t, os.RemoveAll(filepath.Join(o.DataDir, snapshotFolder)))
 	dir, err := openDataDir(o.DataDir, nodeIdentity{NodeID: o.NodeID, Key: o.Key.Public()})
 	require.NoError(t, err)
-	db, err := openLog(dir)
+	db, err := openLog(dir, newHclog(slog.New(slog.DiscardHandler), "raft"))
 	require.NoError(t, err)
 	first, err := db.FirstIndex()
 	require.NoError(t, err)
@@ -255,13 +262,14 @@ func TestLogFromBeforeItsSnapshotsIsRefused(t *testing.T) {
 		require.NoError(t, err)
 		return data
 	})
+	require.NoError(t, os.Remove(filepath.Join(o.DataDir, sealFile)))
 	// Another log would have to be as long to go unnoticed, and this one is not.
 	snapshot := snapshotsOf(t, o)[0]
 	moved := strings.Replace(snapshot, strings.Split(snapshot, "-")[0], "999", 1)
 	path := filepath.Join(o.DataDir, snapshotFolder)
 	require.NoError(t, os.Rename(filepath.Join(path, snapshot), filepath.Join(path, moved)))
 	spoil(t, filepath.Join(path, moved, "meta.json"), func(d []byte) []byte {
-		text := strings.ReplaceAll(string(d), snapshot, moved)
+		text := strings.ReplaceAll(withoutSum(d), snapshot, moved)
 		return []byte(strings.Replace(text, `"Term":`+strings.Split(snapshot, "-")[0], `"Term":999`, 1))
 	})
 	refused(t, o, ErrCorruptFolder, "its votes are lost")
@@ -278,11 +286,12 @@ func TestDamagedSnapshotIsRefusedWhereTheLogHasNotAllOfIt(t *testing.T) {
 		"cut state":           {"state.bin", func(d []byte) []byte { return d[:len(d)/2] }},
 		"empty state":         {"state.bin", func([]byte) []byte { return nil }},
 		"garbled description": {"meta.json", garbage},
+		"another suffrage":    {"meta.json", replacing(`"Suffrage":0`, `"Suffrage":1`)},
 		"another index": {"meta.json", func(d []byte) []byte {
-			return []byte(strings.Replace(string(d), `"Index":`, `"Index":1`, 1))
+			return []byte(strings.Replace(withoutSum(d), `"Index":`, `"Index":1`, 1))
 		}},
 		"another member": {"meta.json", func(d []byte) []byte {
-			return []byte(strings.Replace(string(d), `"ID":"n1"`, `"ID":"n9"`, 1))
+			return []byte(strings.Replace(withoutSum(d), `"ID":"n1"`, `"ID":"n9"`, 1))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -394,6 +403,7 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 		"garbage": garbage,
 		"empty":   func([]byte) []byte { return nil },
 		"cut":     func(d []byte) []byte { return d[:len(d)/2] },
+		"a field": replacing("log_made", "log_mode"),
 		"nothing": func([]byte) []byte { return []byte("{}") },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -476,7 +486,7 @@ func TestFolderOfTheFirstFormatIsTakenOver(t *testing.T) {
 	left := leave(t, 0, 1)
 	o := left.copied()
 	spoil(t, filepath.Join(o.DataDir, identityFile), func(d []byte) []byte {
-		return []byte(strings.NewReplacer(`"format":1,`, "", `,"log_made":true`, "").Replace(string(d)))
+		return []byte(strings.NewReplacer(`"format":1,`, "", `,"log_made":true`, "").Replace(withoutSum(d)))
 	})
 	require.Equal(t, left.notes, opens(t, o))
 	require.NoError(t, os.Remove(filepath.Join(o.DataDir, logFile)))

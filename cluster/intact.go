@@ -6,16 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/deputy-id/deputy/internal/privatefile"
 )
 
 // snapshotKey is where the stable store keeps the index of the newest snapshot that was ever finished here. What
@@ -39,6 +43,9 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if _, index, ok := parseSnapshotName(id); ok && index < s.newest && (s.first > index+1 || s.last < s.newest) {
 		return nil, nil, fmt.Errorf("snapshot %s is older than one at index %d that can't be read, and the log doesn't fill the gap", id, s.newest)
 	}
+	if err := s.checkMeta(id); err != nil {
+		return nil, nil, err
+	}
 	return s.FileSnapshotStore.Open(id)
 }
 
@@ -50,7 +57,25 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	if err != nil {
 		return nil, err
 	}
-	return &notedSink{SnapshotSink: sink, done: func() error { return s.note(index) }}, nil
+	done := sync.OnceValue(func() error { return errors.Join(s.sumMeta(sink.ID()), s.note(index)) }) // a sink may be closed twice
+	return &notedSink{SnapshotSink: sink, done: done}, nil
+}
+
+// maxMetaBytes is more than the description of a snapshot with 10,000 members takes.
+const maxMetaBytes = 8 << 20
+
+func (s *snapshots) metaPath(id string) string { return filepath.Join(s.folder, id, "meta.json") }
+
+// sumMeta adds a checksum to a snapshot's description. Raft's own checksum covers only the state.
+func (s *snapshots) sumMeta(id string) error {
+	text, err := readBounded(s.metaPath(id), maxMetaBytes)
+	if err == nil && len(text) > 0 {
+		err = privatefile.Replace(s.metaPath(id), privatefile.SumJSON(text))
+	}
+	if errors.Is(err, fs.ErrNotExist) { // raft has deleted it in favour of newer ones
+		return nil
+	}
+	return err
 }
 
 // note keeps the index of the newest snapshot. One that comes late, and that the state machine is going to refuse, is older.
@@ -84,19 +109,29 @@ func parseSnapshotName(name string) (term, index uint64, ok bool) {
 	return term, index, err1 == nil && err2 == nil
 }
 
-// check reads a snapshot to its end. Raft's checksum covers the state and not the description beside it, whose
-// index and members count as much; the name and a rule of this package repeat what it says.
+// check reads a snapshot to its end.
 func (s *snapshots) check(id string) (*raft.SnapshotMeta, error) {
-	term, index, ok := parseSnapshotName(id)
-	if !ok {
-		return nil, errors.New("its name is not that of a snapshot")
-	}
-	meta, content, err := s.FileSnapshotStore.Open(id)
+	meta, content, err := s.Open(id)
 	if err != nil {
 		return nil, err
 	}
-	if err := content.Close(); err != nil {
-		return nil, err
+	return meta, content.Close()
+}
+
+// checkMeta verifies a snapshot's description. The first release wrote no checksum, so the description must also agree
+// with the snapshot's name and with the rule for addresses.
+func (s *snapshots) checkMeta(id string) error {
+	term, index, ok := parseSnapshotName(id)
+	if !ok {
+		return errors.New("its name is not that of a snapshot")
+	}
+	text, err := readBounded(s.metaPath(id), maxMetaBytes)
+	if err != nil {
+		return err
+	}
+	var meta raft.SnapshotMeta
+	if err := privatefile.DecodeJSON(text, &meta); err != nil {
+		return fmt.Errorf("meta.json: %w", err)
 	}
 	sound := meta.ID == id && meta.Term == term && meta.Index == index && meta.Version == raft.SnapshotVersionMax &&
 		meta.ConfigurationIndex <= index && len(meta.Configuration.Servers) > 0
@@ -104,9 +139,9 @@ func (s *snapshots) check(id string) (*raft.SnapshotMeta, error) {
 		sound = sound && server.Address == raftAddress(string(server.ID))
 	}
 	if !sound {
-		return nil, errors.New("its meta.json contradicts itself")
+		return errors.New("its meta.json contradicts itself")
 	}
-	return meta, nil
+	return nil
 }
 
 // checkState refuses a folder that would let this node start from less than it has acknowledged. The log, the
@@ -122,7 +157,7 @@ func checkState(dir *dataDir, logs raft.LogStore, stable raft.StableStore, s *sn
 		return err
 	}
 	for id, why := range damaged {
-		logger.Warn("a snapshot can't be read; the log has all of it, so the snapshot is put aside", "snapshot", id, "error", why)
+		logger.Warn("a snapshot can't be read; the node does not need it, so it is put aside", "snapshot", id, "error", why)
 		if err := s.putAside(id, dir.file(damagedFolder)); err != nil {
 			return folderError("putting a damaged snapshot aside", err)
 		}
@@ -147,7 +182,7 @@ func readState(dir *dataDir, logs raft.LogStore, stable raft.StableStore) (f log
 	if err != nil {
 		return f, corrupt(path, fmt.Sprintf("can't be read (%v)", err), adviceRejoin)
 	}
-	for key, to := range map[string]*uint64{"CurrentTerm": &f.term, string(snapshotKey): &f.noted} {
+	for key, to := range map[string]*uint64{termKey: &f.term, string(snapshotKey): &f.noted} {
 		value, err := stable.Get([]byte(key))
 		switch {
 		case errors.Is(err, raftboltdb.ErrKeyNotFound):
@@ -176,6 +211,12 @@ func (s *snapshots) pick(found logState) (damaged map[string]error, err error) {
 	damaged = make(map[string]error)
 	required, lost := found.noted, "" // this node has had everything up to here
 	for _, id := range newestFirst(snapshotNames(s.folder)) {
+		if s.newest > 0 { // raft sorts by the descriptions, so a damaged older one could pass for the newest
+			if err := s.checkMeta(id); err != nil {
+				damaged[id] = err
+			}
+			continue
+		}
 		_, index, _ := parseSnapshotName(id)
 		meta, err := s.check(id)
 		if err != nil {
@@ -190,7 +231,6 @@ func (s *snapshots) pick(found logState) (damaged map[string]error, err error) {
 				fmt.Sprintf("says that this node is in term %d, and snapshot %s is of a later one, so its votes are lost", found.term, id), adviceRejoin)
 		}
 		s.newest = index
-		break
 	}
 	reach := s.newest
 	if found.last > s.newest && found.first <= s.newest+1 {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
@@ -45,12 +44,13 @@ func openStores(dir *dataDir, disk *diskWatch, logger hclog.Logger) (*stores, er
 }
 
 func (s *stores) open(dir *dataDir, logger hclog.Logger) error {
-	db, err := openLog(dir)
+	db, err := openLog(dir, logger)
 	if err != nil {
 		return err
 	}
 	s.closer, s.stable = db, db
-	if s.logs, err = CachedLog(&watchedLog{LogStore: checkedLog{db}, disk: s.disk, volume: &s.volume}); err != nil {
+	checked := checkedLog{LogStore: db, from: db.seal.CheckedFrom}
+	if s.logs, err = CachedLog(&watchedLog{LogStore: checked, disk: s.disk, volume: &s.volume}); err != nil {
 		return fmt.Errorf("making the log cache: %w", err)
 	}
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir.path, snapshotsRetained, logger)
@@ -63,7 +63,7 @@ func (s *stores) open(dir *dataDir, logger hclog.Logger) error {
 	}
 	kept := &snapshots{FileSnapshotStore: files, folder: dir.file(snapshotFolder), stable: db}
 	s.snapshots = kept
-	if err := checkState(dir, checkedLog{db}, db, kept, logger); err != nil {
+	if err := checkState(dir, checked, db, kept, logger); err != nil {
 		return err
 	}
 	s.volume.begin(kept.behind)
@@ -78,7 +78,7 @@ func (s *stores) open(dir *dataDir, logger hclog.Logger) error {
 }
 
 // openLog opens the log, or makes it in a folder that never had one.
-func openLog(dir *dataDir) (*raftboltdb.BoltStore, error) {
+func openLog(dir *dataDir, logger hclog.Logger) (*sealedStore, error) {
 	path := dir.file(logFile)
 	info, err := os.Stat(path)
 	switch {
@@ -100,21 +100,29 @@ func openLog(dir *dataDir) (*raftboltdb.BoltStore, error) {
 	case dir.used():
 		return nil, corrupt(path, "is missing", adviceRejoin)
 	}
-	db, err := raftboltdb.New(logOptions(path))
-	if errors.Is(err, bolterrors.ErrTimeout) {
-		return nil, fmt.Errorf("%w: %s is open elsewhere; stop that process", ErrDataDirInUse, path)
-	}
-	var system syscall.Errno
-	if errors.As(err, &system) { // no rights, no room, no memory
-		return nil, folderError("opening the log "+path, err)
-	}
+	verified, err := verifySeal(dir, logger)
 	if err != nil {
-		return nil, corrupt(path, "is damaged ("+err.Error()+")", adviceRejoin)
+		return nil, err
+	}
+	db, err := openSealed(dir, verified)
+	if err != nil {
+		return nil, err
 	}
 	if err := dir.logMade(); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil
+}
+
+func openLogError(path string, err error) error {
+	if errors.Is(err, bolterrors.ErrTimeout) {
+		return fmt.Errorf("%w: %s is open elsewhere; stop that process", ErrDataDirInUse, path)
+	}
+	var system syscall.Errno
+	if errors.As(err, &system) { // no rights, no room, no memory
+		return folderError("opening the log "+path, err)
+	}
+	return corrupt(path, "is damaged ("+err.Error()+")", adviceRejoin)
 }
 
 // configuration is the latest of raft's configurations that this node knows, committed or not.

@@ -83,7 +83,7 @@ func readPending(path string) (id fsm.CommandID, _ *pendingStop, err error) {
 		return id, nil, err
 	}
 	var stop pendingStop
-	if err := json.Unmarshal(text, &stop); err != nil {
+	if err := privatefile.DecodeJSON(text, &stop); err != nil {
 		return id, nil, err
 	}
 	c, err := fsm.Decode(stop.Command)
@@ -119,7 +119,7 @@ func (p *pendingStops) Keep(c fsm.Command, handles []identity.Handle) error {
 		return identity.Errorf(identity.CodeOverloaded, "%d revocations wait for a majority at this node, which is the most it keeps", maxPending).
 			WithHint("ask another node, or bring the majority back")
 	}
-	if err := privatefile.Replace(p.path(c.ID), text); err != nil {
+	if err := privatefile.Replace(p.path(c.ID), privatefile.SumJSON(text)); err != nil {
 		return err
 	}
 	stop.said = p.deny(handles)

@@ -44,7 +44,7 @@ var signerBlocks = map[identity.SigningAlg]string{identity.EdDSA: "DEPUTY TOKEN 
 // secretSize is that of the private half of either kind.
 const secretSize = 32
 
-// maxSignerFile bounds what is read before it is looked at; a key file has about 120 bytes.
+// maxSignerFile bounds what is read before it is looked at; a key file has about 170 bytes.
 const maxSignerFile = 4 << 10
 
 // GenerateSigner makes a key that is not stored anywhere: its tokens outlive it only by its public half.
@@ -98,7 +98,7 @@ func (s *Signer) encode() []byte {
 			headerSince: strconv.FormatInt(int64(s.note.Since), 10),
 		}
 	}
-	return pem.EncodeToMemory(block)
+	return privatefile.SumPEM(pem.EncodeToMemory(block))
 }
 
 // parseNote reads the headers of a key file: both or none.
@@ -141,7 +141,7 @@ func LoadSigner(path string, alg identity.SigningAlg) (*Signer, error) {
 
 func decodeSigner(content []byte, alg identity.SigningAlg) (*Signer, bool) {
 	block, rest := pem.Decode(content)
-	if block == nil || block.Type != signerBlocks[alg] || len(block.Bytes) != secretSize || len(rest) != 0 {
+	if block == nil || block.Type != signerBlocks[alg] || len(block.Bytes) != secretSize || len(rest) != 0 || privatefile.Verify(content) != nil {
 		return nil, false
 	}
 	note, ok := parseNote(block.Headers)
