@@ -279,7 +279,7 @@ func encodePeers(p Peers) ([]byte, error) {
 
 func decodePeers(data []byte) (Peers, error) {
 	var d peersDocument
-	if err := json.Unmarshal(data, &d); err != nil {
+	if err := privatefile.DecodeJSON(data, &d); err != nil {
 		return Peers{}, fmt.Errorf("reading a list of peers: %w", err)
 	}
 	if d.Version != peersFileVersion {
@@ -319,7 +319,7 @@ func savePeers(path string, p Peers) error {
 	if err != nil {
 		return fmt.Errorf("encoding %s: %w", path, err)
 	}
-	return privatefile.Replace(path, data)
+	return privatefile.Replace(path, privatefile.SumJSON(data))
 }
 
 // someOthers returns at most so many members other than self, in random order: the first ones of a sorted list

@@ -50,7 +50,7 @@ const keyStepRetry = time.Second
 func (s *Server) openKeys() error {
 	s.tokenKeys = s.keysFor(identity.EdDSA, "token.key")
 	s.es256Keys = s.keysFor(identity.ES256, "token-es256.key")
-	return s.tokenKeys.open()
+	return errors.Join(s.tokenKeys.open(), s.es256Keys.openExisting())
 }
 
 func (s *Server) keysFor(alg identity.SigningAlg, file string) *tokenKeys {

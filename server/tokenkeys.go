@@ -75,6 +75,14 @@ func (k *tokenKeys) open() error {
 	return nil
 }
 
+// openExisting is open for a key that may not be due yet. A damaged file then fails the start instead of every step.
+func (k *tokenKeys) openExisting() error {
+	if _, err := os.Lstat(k.path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return k.open()
+}
+
 // step brings the keys to where they should be, as far as it can. It returns nil when nothing is left to do, and
 // is called again after an error. Only one call at a time.
 func (k *tokenKeys) step(ctx context.Context) error {
