@@ -38,6 +38,9 @@ var (
 	ErrNoVote = errors.New("the member has no vote")
 	// ErrNotHandedOver: the other did not take leadership in time. It may still, or this node goes on leading.
 	ErrNotHandedOver = errors.New("leadership was not handed over in time")
+	// ErrSuccessorDown: the member that is to lead is down, cut off or in quarantine. Leadership has not moved.
+	ErrSuccessorDown = errors.New("the member that is to lead does not answer")
+
 	// ErrDataDirInUse: another process runs on the same data folder.
 	ErrDataDirInUse = errors.New("the data folder is in use by another process")
 	// ErrForeignFolder: the data folder belongs to another node, another cluster or a newer version.

@@ -309,8 +309,17 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	if server.Suffrage != raft.Voter {
 		return fmt.Errorf("%w: %s", ErrNoVote, to)
 	}
+	// Raft refuses all writes while it waits for the target.
+	probe, cancel := context.WithTimeout(ctx, successorWait)
+	defer cancel()
+	if _, err := n.client.call(probe, to, methodStats, nil); err != nil {
+		return fmt.Errorf("%w: %w: %v", ErrNotHandedOver, ErrSuccessorDown, err)
+	}
 	return transferError(wait(ctx, r.LeadershipTransferToServer(server.ID, server.Address)))
 }
+
+// successorWait is how long the member that is to lead may take to answer.
+const successorWait = 2 * time.Second
 
 // transferError names what raft has no name for: it gives up after an election timeout.
 func transferError(err error) error {

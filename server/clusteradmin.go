@@ -62,6 +62,9 @@ func (a clusterAdmin) TransferLeadership(ctx context.Context, to string) error {
 	case errors.Is(err, cluster.ErrNoVote):
 		return identity.Errorf(identity.CodeConflict, "member %q has no vote, so it can't lead", to).
 			WithHint("name a voter, or none; `deputy cluster members` lists them")
+	case errors.Is(err, cluster.ErrSuccessorDown):
+		return identity.Errorf(identity.CodeConflict, "member %q does not answer, so it can't lead", to).
+			WithHint("name a running voter, or none; `deputy cluster members` lists them").WithCause(err)
 	case errors.Is(err, cluster.ErrNotHandedOver):
 		return identity.Errorf(identity.CodeOutcomeUnknown, "leadership was not handed over in time; the other may still take it").
 			WithHint("`deputy cluster members` shows who leads; ask again where it is the same").WithCause(err)

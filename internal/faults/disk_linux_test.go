@@ -3,12 +3,18 @@ package faults
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/identity"
 )
 
 const (
@@ -96,4 +102,66 @@ func TestFullDisk(t *testing.T) {
 	l.checkAll(t)
 	t.Logf("== full disk: %d times, %d of them from one moment to the next; %d objects acknowledged, LOST %d", count, suddenly, objects, l.lost())
 	l.requireNothingLost(t)
+}
+
+// The leader's disk fills up while no other node has room, and then to the last byte while the others have.
+func TestFullDiskOfTheLeader(t *testing.T) {
+	d := smallDisks{newNetwork(t)}
+	f := newFleetOn(t, d, 3)
+	application, admin, ctx := f.cast(t).application, f.client(t), within(t, 2*readyWait)
+	live := newSubject(t, admin, application, stopAgent, "live", admin)
+	var subjects []*subject
+	for _, kind := range stopKinds {
+		subjects = append(subjects, newSubject(t, admin, application, kind, "stopped-"+string(kind), admin))
+	}
+	writes := 0
+	write := func() error {
+		writes++
+		agent := wire.AgentRequest{Profile: wire.Profile{Name: fmt.Sprintf("new-%d", writes), AgentType: identity.AgentAutonomous}, DefaultScopes: scope}
+		_, err := f.running()[0].asker(t).command(ctx, f.token, http.MethodPost, "/api/v1/agents", agent, nil)
+		return err
+	}
+
+	for _, n := range f.nodes {
+		d.ballast(t, n, reserveMiB/2)
+	}
+	eventually(t, resumeWait, "writes to be refused", func() error {
+		if err := write(); err == nil || !strings.Contains(err.Error(), string(identity.CodeDiskFull)) {
+			return fmt.Errorf("the answer was %v", err)
+		}
+		return nil
+	})
+	askers := f.askers(t)
+	for began := time.Now(); time.Since(began) < 12*time.Second; pass(100 * time.Millisecond) { // longer than a lease
+		for _, a := range askers {
+			require.Equal(t, accepted, live.introspect(ctx, a).verdict, "%s keeps its lease", a.node)
+		}
+	}
+	for _, s := range subjects {
+		requireFenced(t, s, askers[0], f.token)
+		for _, a := range askers {
+			require.Equal(t, refused, s.introspect(ctx, a).verdict)
+			require.Equal(t, silent, a.mint(ctx, live.agent).verdict)
+		}
+	}
+
+	for _, n := range f.nodes {
+		d.ballast(t, n, diskMiB)
+		n.waitReady(t)
+	}
+	eventually(t, resumeWait, "writes to resume", write)
+	leader, began := f.leader(t), time.Now()
+	d.ballast(t, leader, 0)
+	require.Contains(t, leader.end(t, resumeWait), "disk")
+	eventually(t, resumeWait, "another leader to write", write)
+	resumed, survivor := time.Since(began), f.running()[0].asker(t)
+	require.Equal(t, accepted, live.introspect(ctx, survivor).verdict)
+	requireFenced(t, live, survivor, f.token)
+	t.Logf("== full disk of the leader: writes resumed after %s, a stop was fenced after %s", resumed.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+
+	for target, code := range map[string]identity.Code{"unknown": identity.CodeNotFound, "not a name": identity.CodeNotFound, leader.id: identity.CodeConflict} {
+		_, err := admin.TransferLeadership(within(t, requestWait), target)
+		require.Equal(t, code, identity.CodeOf(err), "leadership to %q: %v", target, err)
+		eventually(t, resumeWait, "writes after a refused transfer", write)
+	}
 }
