@@ -220,8 +220,8 @@ var restrictions = []restricted{
 	},
 	{
 		path:   "github.com/hashicorp/raft-boltdb",
-		rooms:  []string{"cluster"},
-		reason: "the log's storage is a private matter of consensus",
+		rooms:  []string{"cluster", "internal/faults"},
+		reason: "the log's storage is a private matter of consensus (the fault tests read it to aim and judge damage)",
 	},
 	{
 		path:   "github.com/hashicorp/raft-autopilot",
@@ -230,8 +230,8 @@ var restrictions = []restricted{
 	},
 	{
 		path:   "go.etcd.io/bbolt",
-		rooms:  []string{"cluster"},
-		reason: "the log's storage is a private matter of consensus",
+		rooms:  []string{"cluster", "internal/faults"},
+		reason: "the log's storage is a private matter of consensus (the fault tests read it to aim and judge damage)",
 	},
 	{
 		path:   "github.com/hashicorp/memberlist",

@@ -263,3 +263,28 @@ func (n *node) client(t *testing.T, token string) *client.Client {
 	require.NoError(t, err)
 	return c
 }
+
+// ended reports whether the process has ended by itself.
+func (n *node) ended() bool {
+	select {
+	case <-n.process.exited:
+		return true
+	default:
+		return false
+	}
+}
+
+func (n *node) log(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(n.logFile())
+	require.NoError(t, err)
+	return string(text)
+}
+
+// auditVerify runs `deputy audit verify` on the node's folder.
+func auditVerify(t *testing.T, n *node, root string) ([]byte, error) {
+	t.Helper()
+	cmd := exec.CommandContext(within(t, requestWait), n.program(t), "audit", "verify", n.data())
+	cmd.Env = append(os.Environ(), "DEPUTY_ADDR="+n.url(), "DEPUTY_TOKEN="+root)
+	return cmd.CombinedOutput()
+}

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"fmt"
 	"path/filepath"
 	"testing"
 
@@ -15,11 +16,13 @@ const format1 = "6eb34f023dc18397a7c1712ef04b4ca664caada1"
 // smallSnapshots has a node take snapshots after some hundred entries of the log instead of 32,768, and keep few entries
 // behind them. What is written has the same form. So within seconds each node starts from snapshots of the other version,
 // and is sent some of it.
-func smallSnapshots() []testbinary.Edit {
+func smallSnapshots() []testbinary.Edit { return snapshotsAfter(400, 50) }
+
+func snapshotsAfter(entries, trailing int) []testbinary.Edit {
 	const file = "cluster/cluster.go"
 	return []testbinary.Edit{
-		{File: file, Old: "t.SnapshotThreshold = 32_768", New: "t.SnapshotThreshold = 400"},
-		{File: file, Old: "t.TrailingLogs = 32_768", New: "t.TrailingLogs = 50"},
+		{File: file, Old: "t.SnapshotThreshold = 32_768", New: fmt.Sprint("t.SnapshotThreshold = ", entries)},
+		{File: file, Old: "t.TrailingLogs = 32_768", New: fmt.Sprint("t.TrailingLogs = ", trailing)},
 		{File: file, Old: "d(&t.SnapshotInterval, 2*time.Minute)", New: "d(&t.SnapshotInterval, time.Second)"},
 	}
 }
@@ -27,20 +30,25 @@ func smallSnapshots() []testbinary.Edit {
 // buildReleased builds the released version from history.
 func buildReleased(t *testing.T) string {
 	t.Helper()
+	return buildWith(t, releasedSource(t), smallSnapshots())
+}
+
+func releasedSource(t *testing.T) string {
+	t.Helper()
 	source := t.TempDir()
 	require.NoError(t, testbinary.Extract("../..", format1, source))
-	return build(t, source)
+	return source
 }
 
 // buildCurrent builds this tree as buildReleased does the released one.
 func buildCurrent(t *testing.T) string {
 	t.Helper()
-	return build(t, "../..")
+	return buildWith(t, "../..", smallSnapshots())
 }
 
-func build(t *testing.T, source string) string {
+func buildWith(t *testing.T, source string, edits []testbinary.Edit) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "deputy")
-	require.NoError(t, (&testbinary.Source{Dir: source, Edits: smallSnapshots()}).Build(path))
+	require.NoError(t, (&testbinary.Source{Dir: source, Edits: edits}).Build(path))
 	return path
 }
