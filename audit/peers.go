@@ -91,7 +91,7 @@ func readCheckpoints(path string) (kept []Checkpoint, bad int, err error) {
 	lines := bufio.NewScanner(f)
 	for lines.Scan() && len(kept) < maxPeerLines {
 		var c Checkpoint
-		if json.Unmarshal(lines.Bytes(), &c) != nil || c.plausible() != nil {
+		if privatefile.DecodeJSON(lines.Bytes(), &c) != nil || c.plausible() != nil {
 			bad++
 			continue
 		}
@@ -226,7 +226,7 @@ func (p *peers) write(c *Checkpoint) error {
 	if err != nil {
 		return fmt.Errorf("keeping a checkpoint: %w", err)
 	}
-	if _, err := p.file.Write(append(line, '\n')); err != nil {
+	if _, err := p.file.Write(append(privatefile.SumJSON(line), '\n')); err != nil {
 		return fmt.Errorf("keeping a checkpoint of node %s: %w", c.Node, err)
 	}
 	p.lines++
@@ -243,7 +243,7 @@ func (p *peers) rewrite() error {
 			if err != nil {
 				return err
 			}
-			text.Write(append(line, '\n'))
+			text.Write(append(privatefile.SumJSON(line), '\n'))
 			p.lines++
 		}
 	}
