@@ -246,7 +246,7 @@ func (n *Node) start(ctx context.Context) error {
 	logger := newHclog(n.o.Logger, "raft")
 	transport := TransportConfig()
 	transport.ServerAddressProvider, transport.Stream, transport.Logger = byID{}, newStream(n.port, n.o.NodeID), logger
-	parking := NewParking(func() bool { r := n.raft.Load(); return r != nil && r.State() == raft.Leader }, background.Done())
+	parking := NewParking(n.tuning.LeaderLeaseTimeout, func() bool { r := n.raft.Load(); return r != nil && r.State() == raft.Leader }, background.Done())
 	n.stores.logs = parking.Watch(n.stores.logs)
 	n.transport = &parkingTransport{raft.NewNetworkTransportWithConfig(transport), parking}
 	r, err := n.openRaft()

@@ -18,11 +18,13 @@ var errParkedTooLong = errors.New("leadership ended while the request was parked
 // Parking delays that request once the follower has acknowledged that the whole log is committed. The commit index
 // cannot move again until the log grows, and that ends the delay.
 //
-// Raft sees only a slow network: every response is the follower's own and is never delayed. Heartbeats have their
-// own goroutine and pass at once, so elections and the leader's lease keep their timing.
+// Raft sees only a slow network: every response is the follower's own and is never delayed. Heartbeats to such
+// followers leave together, three times in each lease of the leader, so that it wakes once for all of them.
 type Parking struct {
 	leads func() bool
 	done  <-chan struct{}
+	beat  time.Duration
+	began time.Time
 
 	mu       sync.Mutex
 	last     uint64                   // the last index that raft has begun to store
@@ -31,8 +33,8 @@ type Parking struct {
 }
 
 // NewParking returns the parking of one node. Leads reports whether the node is the leader. Closing done ends all waits.
-func NewParking(leads func() bool, done <-chan struct{}) *Parking {
-	return &Parking{leads: leads, done: done, informed: make(map[raft.ServerID]uint64)}
+func NewParking(leaderLease time.Duration, leads func() bool, done <-chan struct{}) *Parking {
+	return &Parking{leads: leads, done: done, beat: leaderLease / 3, began: time.Now(), informed: make(map[raft.ServerID]uint64)}
 }
 
 // Watch returns the log that raft must write to.
@@ -41,17 +43,17 @@ func (p *Parking) Watch(log raft.LogStore) raft.LogStore { return parkingLog{log
 // Append calls send, which delivers the request and fills in the response. It waits first if the request has no news.
 func (p *Parking) Append(to raft.ServerID, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse, send func() error) error {
 	index := request.PrevLogEntry // 0 in a heartbeat
+	if index == 0 && len(request.Entries) == 0 && p.isInformed(to, request.Term) {
+		if err := p.wait(p.beat-time.Since(p.began)%p.beat, nil); err != nil {
+			return err
+		}
+	}
 	if index == 0 || len(request.Entries) > 0 || request.LeaderCommitIndex != index {
 		return send()
 	}
 	if grown := p.park(to, request.Term, index); grown != nil {
-		select {
-		case <-grown:
-		case <-time.After(maxParked):
-		case <-p.done:
-		}
-		if !p.leads() {
-			return errParkedTooLong // a late request would restart the follower's election timer
+		if err := p.wait(maxParked, grown); err != nil {
+			return err
 		}
 	}
 	err := send()
@@ -63,6 +65,24 @@ func (p *Parking) Append(to raft.ServerID, request *raft.AppendEntriesRequest, r
 		delete(p.informed, to)
 	}
 	return err
+}
+
+func (p *Parking) wait(limit time.Duration, grown <-chan struct{}) error {
+	select {
+	case <-grown:
+	case <-time.After(limit):
+	case <-p.done:
+	}
+	if !p.leads() {
+		return errParkedTooLong // a late request would restart the follower's election timer
+	}
+	return nil
+}
+
+func (p *Parking) isInformed(to raft.ServerID, term uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.informed[to] == term
 }
 
 // park returns the channel to wait for, or nil if the follower has something to learn.

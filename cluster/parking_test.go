@@ -45,8 +45,12 @@ func TestParking(t *testing.T) {
 			require.Equal(t, maxParked, l.repeat())
 			require.Equal(t, 2, l.sent)
 		},
-		"heartbeats and news pass": func(t *testing.T, l *idleLeader) {
-			require.Zero(t, l.delay("n2", emptyAppend(2, 0, 0)))
+		"heartbeats to an idle follower keep a beat": func(t *testing.T, l *idleLeader) {
+			<-time.After(70 * time.Millisecond)
+			require.Equal(t, 30*time.Millisecond, l.delay("n2", emptyAppend(2, 0, 0)))
+		},
+		"other heartbeats and news pass": func(t *testing.T, l *idleLeader) {
+			require.Zero(t, l.delay("n3", emptyAppend(2, 0, 0)))
 			require.Zero(t, l.delay("n3", emptyAppend(2, 7, 7)))
 			require.Equal(t, maxParked, l.repeat())
 			require.Zero(t, l.delay("n2", emptyAppend(3, 7, 7)))
@@ -82,7 +86,7 @@ func TestParking(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				l := &idleLeader{done: make(chan struct{})}
-				l.parking = NewParking(func() bool { return !l.deposed }, l.done)
+				l.parking = NewParking(300*time.Millisecond, func() bool { return !l.deposed }, l.done)
 				l.log = l.parking.Watch(raft.NewInmemStore())
 				require.NoError(t, l.log.StoreLog(&raft.Log{Index: 7}))
 				require.Zero(t, l.repeat())

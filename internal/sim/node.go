@@ -97,7 +97,7 @@ func (l *lab) start(m *machine) (*node, error) {
 	}
 	n.port = l.net.open(m.id, n.serve)
 	n.transport.port = n.port
-	n.transport.parking = cluster.NewParking(func() bool { <-n.up; return n.raft.State() == raft.Leader }, n.port.ctx.Done())
+	n.transport.parking = cluster.NewParking(n.lab.tuning.election/2, func() bool { <-n.up; return n.raft.State() == raft.Leader }, n.port.ctx.Done())
 	r, err := raft.NewRaft(l.raftConfig(m.id), &serialFSM{FSM: n.fsm, mu: &n.applying}, n.transport.parking.Watch(m.disk), m.disk, m.disk, n.transport)
 	if err != nil {
 		n.port.close()
