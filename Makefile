@@ -116,7 +116,7 @@ idle: ## CPU time of three idle nodes against three idle members of etcd (needs 
 	DEPUTY_IDLE=1 $(GO) test -count=1 -timeout 10m -v -run TestIdleNodes ./internal/faults/
 
 upgrade: ## a cluster of the first release is upgraded under load, taken back, and upgraded again
-	DEPUTY_UPGRADE=1 $(GO) test -count=1 -timeout 20m -v -run TestRollingUpgradeAndBack ./internal/faults/
+	DEPUTY_UPGRADE=1 $(GO) test -count=1 -timeout 20m -v -run 'TestRollingUpgradeAndBack|TestChangedBytesOf' ./internal/faults/
 
 testdata: ## write internal/faults/testdata/format1 anew, by the release that it is of
 	DEPUTY_TESTDATA=1 $(GO) test -count=1 -timeout 20m -v -run TestRecordReleasedData ./internal/faults/
@@ -132,7 +132,7 @@ sim: ## SIM_SCHEDULES (10000) clusters in virtual time under faults from SIM_SEE
 chains: ## CHAINS (100000) random chains of agents: no hop widens, what is revoked kills exactly its descendants
 	$(GO) test -count=1 -v -timeout 30m -run 'TestNoHopWidensAnything|TestRevokingAnAncestorKillsExactlyItsDescendants' ./policy ./tokens -rapid.checks=$(CHAINS)
 
-mutants: ## ten safety rules broken on purpose, each of which the tests must notice
+mutants: ## safety rules broken on purpose, each of which the tests must notice
 	@cd internal/mutants && DEPUTY_MUTANTS=1 $(GO) test -count=1 -timeout 2h -run TestEveryMutantIsCaught
 
 long: ## hours: faults (LONG_ROUNDS), races (LONG_RACE), fuzzing (LONG_FUZZ), scale

@@ -1,4 +1,4 @@
-// Package mutants checks the checks: it breaks ten safety rules on purpose, one after the other, and expects the
+// Package mutants checks the checks: it breaks thirteen safety rules on purpose, one after the other, and expects the
 // tests to notice each.
 //
 // A mutant is an edit of one source file of production code. It is applied to a copy, which `go test -overlay` puts

@@ -127,6 +127,12 @@ var table = []mutant{
 		suites: []suite{unit("./fsm", "TestTimeNeverGoesBack")},
 	},
 	{
+		name:   "checksum not verified",
+		file:   "cluster/checkedlog.go",
+		edits:  []edit{{"string(given) != string(sum[:])", "len(given) != len(sum)"}},
+		suites: []suite{unit("./cluster", "TestAChangedEntryIsNotRead")},
+	},
+	{
 		name:   "digest not compared",
 		file:   "cluster/leaserounds.go",
 		edits:  []edit{{"if l.o.Confirm != nil {", "if false {"}},
