@@ -79,7 +79,7 @@ func (c *callers) session() wire.Session {
 }
 
 func (c *callers) approval() wire.Approval {
-	return ok[wire.Approval](c.n.send("POST", approvalsPath, `{"agent_id":"inbox-assistant","trigger_reason":"please"}`, c.inbox), 201)
+	return ok[wire.Approval](c.n.send("POST", ApprovalsPath, `{"agent_id":"inbox-assistant","trigger_reason":"please"}`, c.inbox), 201)
 }
 
 // request is one of the route that is about what the owners own. Of other routes the rights depend on the caller alone, and
@@ -142,7 +142,7 @@ func (c *callers) throughProxy(who option) option {
 func (c *callers) passes(r *Route, who option) bool {
 	path, body, owned := c.request(r)
 	method := r.Method
-	if r.Produces == mediaEvents {
+	if r.Produces == MediaEvents {
 		method = "HEAD" // a stream has no end
 	}
 	if r.Name == "checkRequest" {
@@ -193,7 +193,7 @@ func TestRoutesLetInWhomTheTableNames(t *testing.T) {
 	want := regexp.MustCompile("(?m)^\\| `[A-Z]+ /.*$").FindAllString(string(text), -1)
 	c := newCallers(t)
 	var got []string
-	for _, r := range Routes() {
+	for _, r := range allRoutes(t) {
 		got = append(got, c.row(&r))
 	}
 	for _, row := range want {

@@ -172,7 +172,7 @@ func (w *world) hop(t *rapid.T, s wire.SimulateRequest) {
 			w.parents = slices.DeleteFunc(w.parents, func(p string) bool { return p == s.ParentToken })
 			return
 		}
-		w.disagree(t, said, e.Description, func(r *wire.Refusal) string { return oauthText(r.Detail + "; " + r.Hint) })
+		w.disagree(t, said, e.Description, func(r *wire.Refusal) string { return OAuthText(r.Detail + "; " + r.Hint) })
 		w.refused["hop"]++
 		return
 	}

@@ -78,15 +78,15 @@ func TestPagesEndWithTheirBytesAndNothingIsLeftOut(t *testing.T) {
 
 func TestLargeAnswersAreCountedUntilTheyAreSent(t *testing.T) {
 	n := newGroup(t, 1).nodes[0]
-	c := &call{api: n.api, ctx: &fasthttp.RequestCtx{}, route: &Route{Kind: KindRead}}
+	c := &Call{api: n.api, received: received{ctx: &fasthttp.RequestCtx{}, route: &Route{Kind: KindRead}}}
 	require.NoError(t, c.send(200, make([]byte, maxPageBytes)))
-	require.EqualValues(t, maxPageBytes, n.api.unsent.taken())
-	n.api.unsent.fill("others", maxUnsent-2*maxPageBytes)
-	next := &call{api: n.api, ctx: &fasthttp.RequestCtx{}, route: c.route}
+	require.EqualValues(t, maxPageBytes, n.api.Quotas.unsent.taken())
+	n.api.Quotas.unsent.fill("others", maxUnsent-2*maxPageBytes)
+	next := &Call{api: n.api, received: received{ctx: &fasthttp.RequestCtx{}, route: c.route}}
 	require.Equal(t, identity.CodeOverloaded, identity.CodeOf(next.send(200, make([]byte, maxPageBytes))))
 	require.NoError(t, next.send(200, make([]byte, smallAnswer)), "small ones always get through")
 	require.NoError(t, c.ctx.Response.CloseBodyStream())
 	require.NoError(t, next.send(200, make([]byte, maxPageBytes)))
 	next.ctx.Response.Reset() // as for a client that has gone away
-	require.EqualValues(t, maxUnsent-2*maxPageBytes, n.api.unsent.taken())
+	require.EqualValues(t, maxUnsent-2*maxPageBytes, n.api.Quotas.unsent.taken())
 }

@@ -1,12 +1,10 @@
-// Package api is the public surface of a node: the OAuth endpoints and the admin API, over fasthttp.
+// Package api is the frame of a node's HTTP API: the route table, authentication, errors, forwarding and audit records.
 //
-// There is one route table (routes.go). The router, authentication, the OpenAPI document and the metrics are
-// all made from it, so that none of them can speak of a route that the others don't know.
+// The handlers are in five packages: oauth, admin, decide, stream and trail. They import this package, never each other. Each
+// adds rows to the one route table, from which the router, the metrics and the OpenAPI document are made.
 //
-// A request is served from one fsm.View, taken once, so that it sees one consistent state. Minting and
-// introspection are local and write nothing; everything else that changes state is a command, proposed at
-// the leader: a follower forwards the client's whole request, once, with the client's own credential, which
-// the leader checks again (forward.go).
+// A request is served from one fsm.View. Mints and introspections are local. Every other change is a command that the leader
+// proposes: a follower forwards the client's request with the client's own credential, and the leader checks it again.
 package api
 
 import (
@@ -41,6 +39,8 @@ type Limits struct {
 	ReadTimeout           time.Duration // of a whole request; 0: 10 s
 	WriteTimeout          time.Duration // of a whole answer; 0: 30 s
 	IdleTimeout           time.Duration // of a connection between requests; 0: 120 s
+	StreamHeartbeat       time.Duration // between two events of a quiet stream; 0: 3 s
+	StreamStall           time.Duration // that a follower may read nothing; 0: 10 s
 }
 
 // Options are what the surface is built from. All but the marked ones are needed.
@@ -102,25 +102,12 @@ func (o *Options) validate() error {
 // API serves the public surface of one node.
 type API struct {
 	Options
-	proposer   Proposer
-	logger     *slog.Logger
+	Quotas     Quotas
 	metrics    *metrics
 	limiter    *limiter      // nil: no limit
-	waiting    places        // requests that wait for an index
 	readWait   time.Duration // tests may have more patience
-	backups    waiters
-	restores   waiters
-	asking     places // questions to all nodes about sessions
-	trails     places // those about the audit trail
-	strangers  *strangers
-	polling    places // requests that wait for a human
-	unsent     places // bytes of large answers
-	forwarding places // writes on their way to the leader
-	writing    places // bytes of requests whose commands wait for the log
-	paces      paces
-	standings  standings
-	streams    *streams
-	settings   sync.Mutex // held while they are changed here
+	anonymous  *anonymousRefusals
+	mintGate   mintGate
 	started    identity.Instant
 	parsedKeys parsedKeys
 	urls       atomic.Pointer[accepted]
@@ -131,11 +118,11 @@ type API struct {
 	openapi    func() (description, error) // made when it is first asked for
 	calls      callPool
 	policies   policy.Cache // as of the states that are being read
-	hits       hitCounter   // of policies, at this node
+	Hits       hitCounter   // of policies, at this node
 }
 
 // New builds the surface. It starts nothing.
-func New(o Options) (*API, error) {
+func New(o Options, modules ...Module) (*API, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
@@ -151,22 +138,30 @@ func New(o Options) (*API, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	a := &API{Options: o, proposer: o.Proposer, logger: o.Logger, routes: Routes(), readWait: readWait}
-	a.started = a.now()
-	a.strangers = newStrangers(a)
+	a := &API{Options: o, readWait: readWait}
+	a.started = a.Now()
+	a.anonymous = newAnonymousRefusals(a)
 	a.limiter = newLimiter(o.Limits.RequestsPerSecond, o.Limits.Burst)
+	a.routes = []Route{{
+		Method: "GET", Path: "/openapi.json", Name: "openapi", Kind: KindPublic, Response: map[string]any{}, Status: 200, Unchanged: true, Open: true,
+		Summary: "Get this OpenAPI document", Handler: a.serveOpenAPI,
+	}}
+	for _, module := range modules {
+		routes, err := module(a)
+		if err != nil {
+			return nil, err
+		}
+		a.routes = append(a.routes, routes...)
+	}
 	m, err := newMetrics(o.Registerer, a.routes)
 	if err != nil {
 		return nil, err
 	}
 	a.metrics = m
-	if a.streams, err = newStreams(o.Registerer, o.Limits.Streams); err != nil {
-		return nil, err
-	}
 	a.openapi = sync.OnceValues(func() (description, error) { return describe(a.routes, o.Version) })
 	a.router, a.awaiting = a.newRouter(a.serve), a.newRouter(a.serveHeaders)
 	a.policies.Compiled = a.notePolicies
-	if err := o.Registerer.Register(&a.hits); err != nil {
+	if err := o.Registerer.Register(&a.Hits); err != nil {
 		return nil, fmt.Errorf("registering the hits of policies: %w", err)
 	}
 	return a, nil
@@ -200,6 +195,3 @@ func (a *API) newRouter(serve func(*Route) fasthttp.RequestHandler) *router.Rout
 	r.MethodNotAllowed = a.serve(&routeMethodNotAllowed)
 	return r
 }
-
-// now reads the clock.
-func (a *API) now() identity.Instant { return identity.InstantOf(a.Clock()) }

@@ -83,7 +83,7 @@ func request(path, authorization string, form []byte) *fasthttp.RequestCtx {
 	r.SetRequestURI(path)
 	r.Header.SetHost("deputy.test")
 	r.Header.Set("Authorization", authorization)
-	r.Header.SetContentType(mediaForm)
+	r.Header.SetContentType(MediaForm)
 	r.SetBodyRaw(form)
 	ctx := &fasthttp.RequestCtx{}
 	ctx.Init(&r, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil)
@@ -179,7 +179,7 @@ func benchmark(b *testing.B, handler fasthttp.RequestHandler, server *HTTPServer
 		in.Header.SetMethod("POST")
 		in.SetRequestURI("http://deputy.test" + path)
 		in.Header.Set("Authorization", authorization)
-		in.Header.SetContentType(mediaForm)
+		in.Header.SetContentType(MediaForm)
 		in.SetBodyRaw(form)
 		for pb.Next() {
 			if err := client.Do(in, out); err != nil || out.StatusCode() != 200 {

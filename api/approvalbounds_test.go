@@ -19,7 +19,7 @@ func TestApproverIsShownOnlyWhatTheYesIsFor(t *testing.T) {
 	p := newPayments(t, 1)
 	n, as := p.nodes[0], basic("payments", p.application)
 	ask := func(more string) answer {
-		return n.send("POST", approvalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":"bookkeeper","session_id":%q,"application":"payments","tool":"send","arguments_hash":%q%s}`,
+		return n.send("POST", ApprovalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":"bookkeeper","session_id":%q,"application":"payments","tool":"send","arguments_hash":%q%s}`,
 			p.session.SessionID, argumentsHash("x"), more), as)
 	}
 	ask(`,"trigger_reason":"the CFO wants it"`).refused(identity.CodeValidation)
@@ -45,7 +45,7 @@ func TestApplicationAsksAboutAgentsAssignedToItOnly(t *testing.T) {
 	n, as := p.nodes[0], basic("payments", p.application)
 	n.agentWithSecret(`{"profile":{"name":"stranger","agent_type":"autonomous"},"default_scopes":["x.y"],"max_session_duration_seconds":600}`)
 	ask := func(agent string) answer {
-		return n.send("POST", approvalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":%q,"session_id":%q,"application":"payments","tool":"send","arguments_hash":%q}`,
+		return n.send("POST", ApprovalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":%q,"session_id":%q,"application":"payments","tool":"send","arguments_hash":%q}`,
 			agent, p.session.SessionID, argumentsHash("x")), as)
 	}
 	unassigned, unknown := ask("stranger").refused(identity.CodeForbidden), ask("nobody").refused(identity.CodeForbidden)
@@ -60,7 +60,7 @@ func TestOneAskerCanNotTakeAllThatMayBePending(t *testing.T) {
 	n, as := p.nodes[1], basic("payments", p.application)
 	p.addToken(t, triageRuntime, identity.APIToken{Name: "runtime", Roles: []identity.Role{identity.RoleRuntime}, Agents: []string{"bookkeeper"}})
 	ask := func(i int, as option) answer {
-		return n.send("POST", approvalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":"bookkeeper","session_id":%q,"application":"payments","tool":"send","arguments_hash":%q}`,
+		return n.send("POST", ApprovalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":"bookkeeper","session_id":%q,"application":"payments","tool":"send","arguments_hash":%q}`,
 			p.session.SessionID, argumentsHash(fmt.Sprint(i))), as)
 	}
 	for i := range identity.MaxApprovalShare {
@@ -148,7 +148,7 @@ func TestToolApprovalIsOfAKnownApplicationAndOfArguments(t *testing.T) {
 	p := newPayments(t, 1)
 	n := p.nodes[0]
 	ask := func(application, hash string) answer {
-		return n.send("POST", approvalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":"bookkeeper","session_id":%q,"application":%q,"tool":"send","arguments_hash":%q}`,
+		return n.send("POST", ApprovalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":"bookkeeper","session_id":%q,"application":%q,"tool":"send","arguments_hash":%q}`,
 			p.session.SessionID, application, hash))
 	}
 	for _, hash := range []string{"", "abc", strings.Repeat("x", 64), argumentsHash("x") + "00"} {
@@ -170,13 +170,13 @@ func TestApplicationSeesToolApprovalsOfItsOwnOnly(t *testing.T) {
 	n := p.nodes[0]
 	namesake := basic("bookkeeper", n.applicationWithSecret(`{"name":"bookkeeper","audience":"https://bookkeeper.example.com"}`))
 	agent, payments := basic("bookkeeper", p.agent), basic("payments", p.application)
-	session := ok[wire.Approval](n.send("POST", approvalsPath, `{"agent_id":"bookkeeper","trigger_reason":"month's end"}`, agent), 201).ID
-	tool := ok[wire.Approval](n.send("POST", approvalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":"bookkeeper","session_id":%q,"application":"payments","tool":"send","arguments_hash":%q}`,
+	session := ok[wire.Approval](n.send("POST", ApprovalsPath, `{"agent_id":"bookkeeper","trigger_reason":"month's end"}`, agent), 201).ID
+	tool := ok[wire.Approval](n.send("POST", ApprovalsPath, fmt.Sprintf(`{"kind":"tool","agent_id":"bookkeeper","session_id":%q,"application":"payments","tool":"send","arguments_hash":%q}`,
 		p.session.SessionID, argumentsHash("x")), agent), 201).ID
 	for _, id := range []string{session, tool} {
-		ok[wire.Approval](n.send("GET", approvalsPath+"/"+id, nil, agent), 200)
-		n.send("GET", approvalsPath+"/"+id, nil, namesake).refused(identity.CodeNotFound)
+		ok[wire.Approval](n.send("GET", ApprovalsPath+"/"+id, nil, agent), 200)
+		n.send("GET", ApprovalsPath+"/"+id, nil, namesake).refused(identity.CodeNotFound)
 	}
-	n.send("GET", approvalsPath+"/"+session, nil, payments).refused(identity.CodeNotFound)
-	ok[wire.Approval](n.send("GET", approvalsPath+"/"+tool, nil, payments), 200)
+	n.send("GET", ApprovalsPath+"/"+session, nil, payments).refused(identity.CodeNotFound)
+	ok[wire.Approval](n.send("GET", ApprovalsPath+"/"+tool, nil, payments), 200)
 }

@@ -341,7 +341,7 @@ func TestWaitingEndsWithTheDecision(t *testing.T) {
 	require.Equal(t, identity.ApprovalPending, ok[wire.Approval](n.send("GET", "/api/v1/approvals/"+id+"?wait_seconds=1", nil, own), 200).Status)
 	waited := make(chan answer, 1)
 	go func() { waited <- n.send("GET", "/api/v1/approvals/"+id+"?wait_seconds=30", nil, own) }()
-	require.Eventually(t, func() bool { return n.api.polling.taken() == 1 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return n.api.Quotas.Polling.taken() == 1 }, 5*time.Second, time.Millisecond)
 	g.nodes[0].approve(id, "approve")
 	select {
 	case a := <-waited:

@@ -69,23 +69,23 @@ func TestPollGetsNoMoreThanWasApproved(t *testing.T) {
 	g, secret, _ := newProduction(t, 2)
 	n, own := g.nodes[1], basic("support-triage-agent", secret)
 	ask := func() url.Values {
-		asked := ok[wire.Backchannel](n.send("POST", backchannelPath, url.Values{}, own), 200)
+		asked := ok[wire.Backchannel](n.send("POST", BackchannelPath, url.Values{}, own), 200)
 		n.approve(asked.AuthRequestID, "approve")
 		return url.Values{"grant_type": {grantCIBA}, "auth_req_id": {asked.AuthRequestID}}
 	}
 	poll := ask()
 	ok[wire.Agent](n.send("PATCH", "/api/v1/agents/support-triage-agent", `{"default_scopes":["zendesk.tickets.assign","zendesk.tickets.read","zendesk.users.delete"],"max_session_duration_seconds":7200}`, mergePatchBody), 200)
-	require.Equal(t, "zendesk.tickets.assign zendesk.tickets.read", ok[wire.Token](n.send("POST", tokenPath, poll, own), 200).Scope)
+	require.Equal(t, "zendesk.tickets.assign zendesk.tickets.read", ok[wire.Token](n.send("POST", TokenPath, poll, own), 200).Scope)
 
 	poll = ask()
 	ok[wire.Application](n.send("PATCH", "/api/v1/applications/zendesk", `{"verification":"offline"}`, mergePatchBody), 200)
-	n.send("POST", tokenPath, poll, own).refusedOAuth(400, "invalid_grant")
+	n.send("POST", TokenPath, poll, own).refusedOAuth(400, "invalid_grant")
 
 	// A session for no application is for the issuer, which is no application that could be asked for.
 	alone := basic("alone", n.agentWithSecret(`{"profile":{"name":"alone","agent_type":"autonomous"},"default_scopes":["notes.read"]}`))
-	asked := ok[wire.Backchannel](n.send("POST", backchannelPath, url.Values{}, alone), 200)
+	asked := ok[wire.Backchannel](n.send("POST", BackchannelPath, url.Values{}, alone), 200)
 	n.approve(asked.AuthRequestID, "approve")
-	ok[wire.Token](n.send("POST", tokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {asked.AuthRequestID}}, alone), 200)
+	ok[wire.Token](n.send("POST", TokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {asked.AuthRequestID}}, alone), 200)
 }
 
 // Beside nodes of the first release approvals are for the words of a request, or each version would ask for its own. What
@@ -103,18 +103,18 @@ func TestApprovalsOfAnUnfinishedUpgradeCoverNoMore(t *testing.T) {
 	ok[wire.Session](start(openSession), 201)
 
 	id = start(openSession).refused(identity.CodeApprovalRequired).ApprovalID
-	poll := ok[wire.Backchannel](n.send("POST", backchannelPath, url.Values{"binding_message": {"x"}}, own), 200).AuthRequestID
+	poll := ok[wire.Backchannel](n.send("POST", BackchannelPath, url.Values{"binding_message": {"x"}}, own), 200).AuthRequestID
 	n.approve(id, "approve")
 	n.approve(poll, "approve")
 	g.advance(1e9)
 	ok[wire.Agent](n.send("PATCH", "/api/v1/agents/support-triage-agent", `{"default_scopes":["zendesk.tickets.assign","zendesk.tickets.read","zendesk.users.delete"]}`, mergePatchBody), 200)
 	require.Contains(t, start(openSession).refused(identity.CodeApprovalRequired).Hint, "name requested_scopes")
-	n.send("POST", tokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {poll}}, own).refusedOAuth(400, "invalid_grant")
+	n.send("POST", TokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {poll}}, own).refusedOAuth(400, "invalid_grant")
 
 	g.setUp(t, fsm.SetFormat{Format: fsm.LatestFormat, Members: 1})
 	after := start(openSession).refused(identity.CodeApprovalRequired).ApprovalID
 	require.NotEqual(t, id, after, "what was approved before does not say what it covers")
 	n.approve(after, "approve")
 	ok[wire.Session](start(openSession), 201)
-	n.send("POST", tokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {poll}}, own).refusedOAuth(400, "invalid_grant")
+	n.send("POST", TokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {poll}}, own).refusedOAuth(400, "invalid_grant")
 }

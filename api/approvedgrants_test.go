@@ -35,7 +35,7 @@ func TestApprovedMintIsBoundToTheKeyOfItsProof(t *testing.T) {
 	own := basic("support-triage-agent", secret)
 	key, other := newSigner(t, ""), newSigner(t, "")
 	form := url.Values{"grant_type": {grantClientCredentials}, "trigger_reason": {"ticket 7"}}
-	mint := func(form url.Values, proof string) answer { return n.send("POST", tokenPath, form, own, proven(proof)) }
+	mint := func(form url.Values, proof string) answer { return n.send("POST", TokenPath, form, own, proven(proof)) }
 	nonce := func() string {
 		a := mint(form, key.proof(g, "", nil))
 		a.refusedOAuth(400, "use_dpop_nonce")
@@ -53,8 +53,8 @@ func TestApprovedMintIsBoundToTheKeyOfItsProof(t *testing.T) {
 	id := n.approvalOfRefusal(mint(form, proof(key)))
 	n.approve(id, "approve")
 	mint(form, corrupt(proof(key))).refusedOAuth(400, "invalid_dpop_proof")
-	mint(form, key.proof(g, nonce, claimSet{"htu": testIssuer + backchannelPath})).refusedOAuth(400, "invalid_dpop_proof")
-	stolen := other.sign(claimSet{"kid": nil, "typ": "dpop+jwt", "jwk": key.jwk()}, claimSet{"htm": "POST", "htu": testIssuer + tokenPath, "iat": g.time().Unix(), "jti": jti(), "nonce": nonce})
+	mint(form, key.proof(g, nonce, claimSet{"htu": testIssuer + BackchannelPath})).refusedOAuth(400, "invalid_dpop_proof")
+	stolen := other.sign(claimSet{"kid": nil, "typ": "dpop+jwt", "jwk": key.jwk()}, claimSet{"htm": "POST", "htu": testIssuer + TokenPath, "iat": g.time().Unix(), "jti": jti(), "nonce": nonce})
 	mint(form, stolen).refusedOAuth(400, "invalid_dpop_proof")
 	require.Equal(t, identity.ApprovalApproved, n.statusOf(id))
 	altered := url.Values{"grant_type": {grantClientCredentials}, "trigger_reason": {"ticket 8"}, "approval_id": {id}}
@@ -66,7 +66,7 @@ func TestApprovedMintIsBoundToTheKeyOfItsProof(t *testing.T) {
 	mint(form, used).refusedOAuth(400, "invalid_dpop_proof")
 	require.NotEqual(t, id, n.approvalOfRefusal(mint(form, proof(key))), "the next one has to be approved anew")
 
-	asked := ok[wire.Backchannel](n.send("POST", backchannelPath, url.Values{"binding_message": {"ticket 9"}}, own), 200)
+	asked := ok[wire.Backchannel](n.send("POST", BackchannelPath, url.Values{"binding_message": {"ticket 9"}}, own), 200)
 	poll := url.Values{"grant_type": {grantCIBA}, "auth_req_id": {asked.AuthRequestID}}
 	mint(poll, proof(key)).refusedOAuth(400, "authorization_pending")
 	n.approve(asked.AuthRequestID, "approve")
@@ -84,18 +84,18 @@ func TestApprovedHopOfASubAgent(t *testing.T) {
 	l.g.addToken(t, approverToken, identity.APIToken{Name: "ann", Roles: []identity.Role{identity.RoleApprover}})
 	l.g.setUp(t, fsm.PutPolicy{Policy: identity.Policy{ID: "hops", Text: `@approval("required") forbid (principal is Agent, action == Action::"CreateSession", resource) when { context has parent_agent } unless { context.approval };`}})
 	key, thief := newSigner(t, ""), newSigner(t, "")
-	asked := ok[wire.Backchannel](n.send("POST", backchannelPath, url.Values{"login_hint": {"user@company.com"}, "scope": {"gmail.draft gmail.read"}}, l.inbox), 200)
+	asked := ok[wire.Backchannel](n.send("POST", BackchannelPath, url.Values{"login_hint": {"user@company.com"}, "scope": {"gmail.draft gmail.read"}}, l.inbox), 200)
 	n.approve(asked.AuthRequestID, "approve")
 	poll := url.Values{"grant_type": {grantCIBA}, "auth_req_id": {asked.AuthRequestID}}
-	first := n.send("POST", tokenPath, poll, l.inbox, proven(key.proof(l.g, "", nil)))
+	first := n.send("POST", TokenPath, poll, l.inbox, proven(key.proof(l.g, "", nil)))
 	first.refusedOAuth(400, "use_dpop_nonce")
 	nonce := first.Header.Get(wire.HeaderDPoPNonce)
-	parent := ok[wire.Token](n.send("POST", tokenPath, poll, l.inbox, proven(key.proof(l.g, nonce, nil))), 200)
+	parent := ok[wire.Token](n.send("POST", TokenPath, poll, l.inbox, proven(key.proof(l.g, nonce, nil))), 200)
 	require.Equal(t, "DPoP", parent.TokenType)
 
 	hop := func(more url.Values, who *signer) answer {
 		form := exchangeForm(parent.AccessToken, typeAccessToken, more)
-		return n.send("POST", tokenPath, form, l.sub, proven(who.proof(l.g, nonce, nil)))
+		return n.send("POST", TokenPath, form, l.sub, proven(who.proof(l.g, nonce, nil)))
 	}
 	read := url.Values{"scope": {"gmail.read"}}
 	id := n.approvalOfRefusal(hop(read, key))
@@ -113,12 +113,12 @@ func TestApprovedHopOfASubAgent(t *testing.T) {
 		require.NotEqual(t, id, n.approvalOfRefusal(hop(altered, key)), name)
 	}
 	hop(url.Values{"scope": {"gmail.draft"}, "approval_id": {id}}, key).refusedOAuth(400, "invalid_scope")
-	n.send("POST", tokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {id}}, l.sub).refusedOAuth(400, "invalid_grant") // a hop needs its parent's token
+	n.send("POST", TokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {id}}, l.sub).refusedOAuth(400, "invalid_grant") // a hop needs its parent's token
 	require.Equal(t, identity.ApprovalApproved, n.statusOf(id), "none of these has used it up")
 
 	// The yes is to a hop from this parent, and from no other session of the same agent for the same user.
-	twin := ok[wire.Token](n.send("POST", tokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.inbox), 200)
-	require.NotEqual(t, id, n.approvalOfRefusal(n.send("POST", tokenPath, exchangeForm(twin.AccessToken, typeAccessToken, read), l.sub)))
+	twin := ok[wire.Token](n.send("POST", TokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.inbox), 200)
+	require.NotEqual(t, id, n.approvalOfRefusal(n.send("POST", TokenPath, exchangeForm(twin.AccessToken, typeAccessToken, read), l.sub)))
 
 	handed := ok[wire.Token](hop(read, key), 200)
 	require.Equal(t, "DPoP", handed.TokenType)

@@ -18,13 +18,13 @@ const keysWait = 3 * time.Second
 
 // identifyByAssertion reads private_key_jwt (RFC 7523 section 2.2) and finds the agent or application that one of whose
 // keys signed the assertion.
-func (c *call) identifyByAssertion(kinds clientKind) error {
+func (c *Call) identifyByAssertion(kinds clientKind) error {
 	form := &c.form
-	assertion := form.value(formAssertion)
+	assertion := form.Value(formAssertion)
 	if c.namesWorkload(assertion) {
-		return c.identifyByWorkload(textOf(form.value(formClientID)), assertion, kinds)
+		return c.identifyByWorkload(TextOf(form.Value(formClientID)), assertion, kinds)
 	}
-	if given := form.value(formAssertionType); textOf(given) != assertionType {
+	if given := form.Value(formAssertionType); TextOf(given) != assertionType {
 		return identity.Errorf(identity.CodeInvalid, "the parameter client_assertion_type is %.80q", given).
 			WithHint("send client_assertion_type=%s", assertionType)
 	}
@@ -32,14 +32,14 @@ func (c *call) identifyByAssertion(kinds clientKind) error {
 	if err != nil {
 		return badAssertion(err)
 	}
-	if id := form.value(formClientID); len(id) > 0 && textOf(id) != client {
+	if id := form.Value(formClientID); len(id) > 0 && TextOf(id) != client {
 		return identity.Errorf(identity.CodeInvalid, "client_id differs from the sub of the client assertion")
 	}
 	return c.proveByAssertion(assertion, kinds)
 }
 
 // proveByAssertion finds the agent or application that one of whose keys signed the assertion.
-func (c *call) proveByAssertion(assertion []byte, kinds clientKind) error {
+func (c *Call) proveByAssertion(assertion []byte, kinds clientKind) error {
 	client, err := proofs.AssertionClient(assertion)
 	if err != nil {
 		return badAssertion(err)
@@ -54,14 +54,14 @@ func (c *call) proveByAssertion(assertion []byte, kinds clientKind) error {
 		if len(credentials) == 0 {
 			continue
 		}
-		err = c.api.verify(&keys, func(sets []*proofs.Keys) (err error) {
+		err = c.api.verifyWithKeys(&keys, func(sets []*proofs.Keys) (err error) {
 			rules := proofs.AssertionRules{ClientID: client, Audiences: c.api.acceptedAudiences(c)}
 			c.assertion, err = rules.Verify(assertion, c.now, sets...)
 			return err
 		})
 		if err == nil {
 			c.caller = candidate.who
-			c.caller.credential = credentials[c.assertion.Set].ID
+			c.caller.Credential = credentials[c.assertion.Set].ID
 			return nil
 		}
 		refusal = morePressing(refusal, badAssertion(err))
@@ -84,28 +84,28 @@ type candidate struct {
 }
 
 // candidates are the agent and the application of a name, as far as they may be clients here.
-func (c *call) candidates(name string, kinds clientKind) (found []candidate) {
+func (c *Call) candidates(name string, kinds clientKind) (found []candidate) {
 	if kinds&clientAgent != 0 {
 		if agent, ok := c.view.Agent(name); ok {
-			found = append(found, candidate{caller{agent: agent}, agent.Credentials})
+			found = append(found, candidate{caller{Agent: agent}, agent.Credentials})
 		}
 	}
 	if kinds&clientApplication != 0 {
 		if application, ok := c.view.Application(name); ok {
-			found = append(found, candidate{caller{application: application}, application.Credentials})
+			found = append(found, candidate{caller{Application: application}, application.Credentials})
 		}
 	}
 	return found
 }
 
 // keysOf gathers the keys of those credentials that have any and may be used now: one set each, in their order.
-func (c *call) keysOf(all []identity.Credential) (with []*identity.Credential, keys keySets, err error) {
+func (c *Call) keysOf(all []identity.Credential) (with []*identity.Credential, keys keySets, err error) {
 	for i := range all {
 		credential := &all[i]
 		if credential.Kind != identity.CredentialKeys || !credential.ActiveAt(c.now) {
 			continue
 		}
-		if err := c.api.add(&keys, credential.Keys, outbound.Source{JWKSURI: credential.KeysURI}); err != nil {
+		if err := c.api.addKeys(&keys, credential.Keys, outbound.Source{JWKSURI: credential.KeysURI}); err != nil {
 			return nil, keys, err
 		}
 		with = append(with, credential)
@@ -122,11 +122,8 @@ func badAssertion(err error) error {
 	return identity.Errorf(identity.CodeUnauthenticated, "the client assertion is not good: %s", refused.Detail)
 }
 
-// useUp has an assertion that the caller proved itself with be good never again, at whichever node.
-func (a *API) useUp(c *call) error {
-	if c.assertion == nil || c.origin != nil { // the node that was asked has used it up, and repeats itself to each leader
-		return nil
-	}
+// useAssertion has an assertion that the caller proved itself with be good never again, at whichever node.
+func (a *API) useAssertion(c *Call) error {
 	verdict := a.OneTime.Use(c.assertion.Use(), c.now)
 	c.assertion = nil
 	if verdict == proofs.Fresh {
@@ -140,13 +137,13 @@ func (a *API) useUp(c *call) error {
 		return identity.Errorf(identity.CodeNotFresh, "the client assertion was issued before the nodes started that would know of its use").
 			WithHint("sign a new one and try again; where the client's clock is slow, that takes as many seconds more")
 	case proofs.Full:
-		return usesFull()
+		return UsesFull()
 	}
 	return identity.Errorf(identity.CodeNotFresh, "too few nodes answer to tell whether the client assertion was used before").
 		WithHint("sign a new one and try again in a second, or ask another node")
 }
 
-func usesFull() error {
+func UsesFull() error {
 	return identity.Errorf(identity.CodeOverloaded, "the nodes can't remember more one-time statements right now").
 		WithHint("sign a new one and try again in a minute")
 }
@@ -157,19 +154,19 @@ type accepted struct {
 	settings  *identity.Settings
 	members   []*identity.Member
 	audiences []string // of a client assertion: each base, and the token endpoint under it
-	bases     []string // without a slash at the end
+	Bases     []string // without a slash at the end
 }
 
-// acceptedURLs are the issuer, the external URLs, and each member's own: behind a load balancer a client may have been
+// AcceptedURLs are the issuer, the external URLs, and each member's own: behind a load balancer a client may have been
 // told any of them.
-func (a *API) acceptedURLs(c *call) *accepted {
+func (a *API) AcceptedURLs(c *Call) *accepted {
 	known := a.urls.Load()
 	if known != nil && known.index == c.view.Index() {
 		return known
 	}
 	now := &accepted{index: c.view.Index(), settings: c.view.Settings(), members: c.view.Members()}
 	if known != nil && known.settings == now.settings && slices.Equal(known.members, now.members) {
-		now.audiences, now.bases = known.audiences, known.bases
+		now.audiences, now.Bases = known.audiences, known.Bases
 	} else {
 		now.spell()
 	}
@@ -188,9 +185,9 @@ func (u *accepted) spell() {
 		if base == "" {
 			continue
 		}
-		if !slices.Contains(u.bases, base) {
-			u.bases = append(u.bases, base)
-			u.audiences = append(u.audiences, base, base+tokenPath)
+		if !slices.Contains(u.Bases, base) {
+			u.Bases = append(u.Bases, base)
+			u.audiences = append(u.audiences, base, base+TokenPath)
 		}
 		if !slices.Contains(u.audiences, url) {
 			u.audiences = append(u.audiences, url)
@@ -200,20 +197,20 @@ func (u *accepted) spell() {
 
 // acceptedAudiences are what `aud` of a client assertion may be: the issuer or the token endpoint, under each URL of the
 // cluster (RFC 7523 section 3), or the very endpoint that is called.
-func (a *API) acceptedAudiences(c *call) []string {
-	known := a.acceptedURLs(c)
-	if c.route.Path == tokenPath {
+func (a *API) acceptedAudiences(c *Call) []string {
+	known := a.AcceptedURLs(c)
+	if c.route.Path == TokenPath {
 		return known.audiences
 	}
-	audiences := append(known.audiences[:len(known.audiences):len(known.audiences)], at(known.bases, c.route.Path)...)
+	audiences := append(known.audiences[:len(known.audiences):len(known.audiences)], URLsAt(known.Bases, c.route.Path)...)
 	if c.route.Clients { // it may have been made for the endpoint that asks here in its client's name
-		audiences = append(audiences, at(known.bases, backchannelPath)...)
+		audiences = append(audiences, URLsAt(known.Bases, BackchannelPath)...)
 	}
 	return audiences
 }
 
-// at spells a path under each base.
-func at(bases []string, path string) []string {
+// URLsAt spells a path under each base.
+func URLsAt(bases []string, path string) []string {
 	urls := make([]string, len(bases))
 	for i, base := range bases {
 		urls[i] = base + path

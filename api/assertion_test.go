@@ -36,9 +36,9 @@ func TestPrivateKeyJWTProvesAgentsAndApplications(t *testing.T) {
 	applicationKey.register(n, "/api/v1/applications/zendesk")
 
 	for name, aud := range map[string]any{
-		"issuer": testIssuer, "token endpoint": testIssuer + tokenPath, "one of several": []string{"https://elsewhere.example", testIssuer},
+		"issuer": testIssuer, "token endpoint": testIssuer + TokenPath, "one of several": []string{"https://elsewhere.example", testIssuer},
 	} {
-		minted := ok[wire.Token](n.send("POST", tokenPath, asserted(credentialsGrant, agentKey.assertion(g, "support-triage-agent", claimSet{"aud": aud}))), 200)
+		minted := ok[wire.Token](n.send("POST", TokenPath, asserted(credentialsGrant, agentKey.assertion(g, "support-triage-agent", claimSet{"aud": aud}))), 200)
 		require.True(t, n.introspect("zendesk", secret, minted.AccessToken).Active, name)
 	}
 	minted := n.mintAsserted(agentKey, "support-triage-agent")
@@ -52,12 +52,12 @@ func TestPrivateKeyJWTProvesAgentsAndApplications(t *testing.T) {
 	ok[wire.Deleted](n.send("DELETE", "/api/v1/agents/support-triage-agent/credentials/"+credential.ID, nil), 200)
 	require.False(t, other.introspect("zendesk", secret, minted.AccessToken).Active)
 	require.True(t, other.introspect("zendesk", secret, bySecret.AccessToken).Active)
-	n.send("POST", tokenPath, asserted(credentialsGrant, agentKey.assertion(g, "support-triage-agent", nil))).refusedOAuth(400, "invalid_client")
+	n.send("POST", TokenPath, asserted(credentialsGrant, agentKey.assertion(g, "support-triage-agent", nil))).refusedOAuth(400, "invalid_client")
 }
 
 func (n *node) mintAsserted(key *signer, client string) wire.Token {
 	n.t.Helper()
-	return ok[wire.Token](n.send("POST", tokenPath, asserted(credentialsGrant, key.assertion(n.group, client, nil))), 200)
+	return ok[wire.Token](n.send("POST", TokenPath, asserted(credentialsGrant, key.assertion(n.group, client, nil))), 200)
 }
 
 func TestAssertionIsGoodOnceAtWhicheverNode(t *testing.T) {
@@ -67,9 +67,9 @@ func TestAssertionIsGoodOnceAtWhicheverNode(t *testing.T) {
 	key := newSigner(t, "a")
 	key.register(n, "/api/v1/agents/support-triage-agent")
 	assertion := key.assertion(g, "support-triage-agent", nil)
-	ok[wire.Token](n.send("POST", tokenPath, asserted(credentialsGrant, assertion)), 200)
+	ok[wire.Token](n.send("POST", TokenPath, asserted(credentialsGrant, assertion)), 200)
 	for _, node := range g.nodes {
-		require.Contains(t, node.send("POST", tokenPath, asserted(credentialsGrant, assertion)).refusedOAuth(400, "invalid_client"), "jti")
+		require.Contains(t, node.send("POST", TokenPath, asserted(credentialsGrant, assertion)).refusedOAuth(400, "invalid_client"), "jti")
 	}
 }
 
@@ -81,8 +81,8 @@ func TestAssertionIsUsedUpByARefusedRequest(t *testing.T) {
 	key := newSigner(t, "a")
 	key.register(n, "/api/v1/agents/support-triage-agent")
 	assertion := key.assertion(g, "support-triage-agent", nil)
-	n.send("POST", tokenPath, asserted(url.Values{"grant_type": {"client_credentials"}, "scope": {"root"}}, assertion)).refusedOAuth(400, "invalid_scope")
-	n.send("POST", tokenPath, asserted(credentialsGrant, assertion)).refusedOAuth(400, "invalid_client")
+	n.send("POST", TokenPath, asserted(url.Values{"grant_type": {"client_credentials"}, "scope": {"root"}}, assertion)).refusedOAuth(400, "invalid_scope")
+	n.send("POST", TokenPath, asserted(credentialsGrant, assertion)).refusedOAuth(400, "invalid_client")
 }
 
 func TestBadAssertionsAreRefused(t *testing.T) {
@@ -121,10 +121,10 @@ func TestBadAssertionsAreRefused(t *testing.T) {
 		"an access token":     {asserted(credentialsGrant, n.mintAsserted(key, client).AccessToken), 400, "invalid_client"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n.send("POST", tokenPath, c.form).refusedOAuth(c.status, c.error)
+			n.send("POST", TokenPath, c.form).refusedOAuth(c.status, c.error)
 		})
 	}
-	n.send("POST", tokenPath, asserted(credentialsGrant, good(nil)), basic("inbox-assistant", secret)).refusedOAuth(400, "invalid_request")
+	n.send("POST", TokenPath, asserted(credentialsGrant, good(nil)), basic("inbox-assistant", secret)).refusedOAuth(400, "invalid_request")
 }
 
 // inboxAgentAlone needs no application.
@@ -224,7 +224,7 @@ func TestKeysThatCantBeHadAreNotWrong(t *testing.T) {
 	key := newSigner(t, "one")
 	url, _ := keyServer(t, func() []byte { return nil })
 	ok[wire.NewCredential](n.send("POST", "/api/v1/agents/support-triage-agent/credentials", wire.CredentialRequest{JWKSURI: url}), 201)
-	a := n.send("POST", tokenPath, asserted(credentialsGrant, key.assertion(g, "support-triage-agent", nil)))
+	a := n.send("POST", TokenPath, asserted(credentialsGrant, key.assertion(g, "support-triage-agent", nil)))
 	a.refusedOAuth(503, "temporarily_unavailable")
 	require.NotEmpty(t, a.Header.Get("Retry-After"))
 }
@@ -232,7 +232,8 @@ func TestKeysThatCantBeHadAreNotWrong(t *testing.T) {
 // oneVerdict is a cluster that always says the same of one-time statements.
 type oneVerdict proofs.Verdict
 
-func (oneVerdict) Nonce(identity.Instant) string                     { return "nonce" }
+func (oneVerdict) Nonce(identity.Instant) string { return "nonce" }
+
 func (v oneVerdict) Use(proofs.Use, identity.Instant) proofs.Verdict { return proofs.Verdict(v) }
 
 // What nobody can tell is 503, whereas what a client can mend by another signature is not.
@@ -251,7 +252,7 @@ func TestRefusalsOfOneTimeStatementsSayWhatToDo(t *testing.T) {
 		who := basic("support-triage-agent", n.agentWithSecret(articleAgent))
 		key := newSigner(t, "a")
 		key.register(n, "/api/v1/agents/support-triage-agent")
-		n.send("POST", tokenPath, asserted(credentialsGrant, key.assertion(g, "support-triage-agent", nil))).refusedOAuth(want.assertion, want.assertionSays)
-		n.send("POST", tokenPath, credentialsGrant, who, proven(key.proof(g, "nonce", nil))).refusedOAuth(want.proof, want.proofOf)
+		n.send("POST", TokenPath, asserted(credentialsGrant, key.assertion(g, "support-triage-agent", nil))).refusedOAuth(want.assertion, want.assertionSays)
+		n.send("POST", TokenPath, credentialsGrant, who, proven(key.proof(g, "nonce", nil))).refusedOAuth(want.proof, want.proofOf)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/sessions"
 	"github.com/deputy-id/deputy/tokens"
 )
 
@@ -26,20 +27,19 @@ const (
 	IntrospectionsNone  Introspections = "none"
 )
 
-// account is what a request leaves to be recorded. Handlers only mark what the request itself does not say.
-type account struct {
-	kind   audit.Kind // "": that of the route
-	agent  string     // asked for, where it is not the caller
-	user   string     // asked for
-	scope  identity.Scopes
+// auditDraft is what a request leaves to be recorded. Handlers only mark what the request itself does not say.
+type auditDraft struct {
+	Kind   audit.Kind // "": that of the route
+	Agent  string     // asked for, where it is not the caller
+	User   string     // asked for
+	Scope  identity.Scopes
 	tool   string
-	reason string // why a token is not good
-	// approval that was asked for ahead
-	approval string
-	claims   *tokens.Claims // of the token that the request is about
+	Reason string // why a token is not good
+	// Approval that was asked for ahead
+	Approval string
+	Claims   *tokens.Claims // of the token that the request is about
 	handles  []identity.Handle
-	code     identity.Code // of the leader's refusal
-	closed   bool          // it is recorded, by whoever served it
+	Recorded bool // it is recorded, by whoever served it
 
 	statement string // the reason that the body gives, where the handler has read it
 	stated    bool
@@ -49,71 +49,71 @@ type account struct {
 
 	record   audit.Record
 	links    [identity.MaxChain + 1]audit.Link
-	policies [8]string
+	Policies [8]string
 	trail    [16]string // of handles
 }
 
-// state takes over the reason that a body gives for a change, which need not be looked for in it again.
-func (to *account) state(reason string) { to.statement, to.stated = reason, true }
+// SetReason takes over the reason that a body gives for a change, which need not be looked for in it again.
+func (to *auditDraft) SetReason(reason string) { to.statement, to.stated = reason, true }
 
 // mayChange refuses a change whose record could not be written. What stops something is made in any case.
-func (a *API) mayChange(c *call) error {
-	if c.route.stops != nil || c.origin != nil || a.UnrecordedAnswers {
+func (a *API) mayChange(c *Call) error {
+	if c.route.Stops != nil || c.origin != nil || a.UnrecordedAnswers {
 		return nil
 	}
 	if err := a.Audit.Failing(audit.KindAdmin); err != nil {
-		return a.unrecorded(c, err)
+		return a.Unrecorded(c, err)
 	}
 	return nil
 }
 
-// enroll sets the record of what was granted on its way, before the token is made: while this one is signed, others may write
+// QueueGrantRecord sets the record of what was granted on its way, before the token is made: while this one is signed, others may write
 // it with theirs.
-func (a *API) enroll(c *call) error {
-	r := a.draft(c)
-	c.tellGrant(r)
+func (a *API) QueueGrantRecord(c *Call) error {
+	r := a.NewRecord(c)
+	c.fillGrant(r)
 	r.Decision = audit.Allowed
 	var err error
-	if c.account.ticket, err = a.Audit.Queue(context.Background(), r); err != nil {
-		return a.unrecorded(c, err)
+	if c.Audit.ticket, err = a.Audit.Queue(context.Background(), r); err != nil {
+		return a.Unrecorded(c, err)
 	}
-	c.account.queued = true
+	c.Audit.queued = true
 	return nil
 }
 
-// recorded waits for the record of what was granted: without it there is no token.
-func (a *API) recorded(c *call) error {
-	if _, err := c.account.ticket.Wait(context.Background()); err != nil {
-		return a.unrecorded(c, err)
+// AwaitGrantRecord waits for the record of what was granted: without it there is no token.
+func (a *API) AwaitGrantRecord(c *Call) error {
+	if _, err := c.Audit.ticket.Wait(context.Background()); err != nil {
+		return a.Unrecorded(c, err)
 	}
-	c.account.closed = true
+	c.Audit.Recorded = true
 	return nil
 }
 
-// append records a decision that is complete, and waits.
-func (a *API) append(c *call, r *audit.Record) (sequence uint64, err error) {
+// WriteRecord records a decision that is complete, and waits.
+func (a *API) WriteRecord(c *Call, r *audit.Record) (sequence uint64, err error) {
 	ticket, err := a.Audit.Queue(context.Background(), r)
 	if err == nil {
 		sequence, err = ticket.Wait(context.Background())
 	}
 	if err != nil {
-		return 0, a.unrecorded(c, err)
+		return 0, a.Unrecorded(c, err)
 	}
 	return sequence, nil
 }
 
-// unrecorded is what becomes of an answer whose record can't be written: by default there is none.
-func (a *API) unrecorded(c *call, err error) error {
-	a.noteUnrecorded(c, err)
+// Unrecorded is what becomes of an answer whose record can't be written: by default there is none.
+func (a *API) Unrecorded(c *Call, err error) error {
+	a.NoteUnrecorded(c, err)
 	if a.UnrecordedAnswers {
 		return nil
 	}
 	return withoutAudit(err)
 }
 
-func (a *API) noteUnrecorded(c *call, err error) {
+func (a *API) NoteUnrecorded(c *Call, err error) {
 	a.metrics.unrecorded.Inc()
-	a.logger.Error("a decision can't be recorded", "request", string(c.id), "route", c.route.pattern(), "error", err)
+	a.Logger.Error("a decision can't be recorded", "request", string(c.id), "route", c.route.pattern(), "error", err)
 }
 
 // withoutAudit is the refusal of what can't be recorded.
@@ -122,37 +122,37 @@ func withoutAudit(err error) error {
 		WithHint("ask another node; the log of this one says what is wrong").WithCause(err)
 }
 
-// account records what came of a request, if that was a decision, and returns what to answer.
-func (a *API) account(c *call, refusal error) error {
+// recordOutcome records what came of a request, if that was a decision, and returns what to answer.
+func (a *API) recordOutcome(c *Call, refusal error) error {
 	if c.origin != nil || c.route.Kind == KindPublic {
 		return refusal // the node that was asked records it; nothing is decided of whoever reads what is public
 	}
-	code := c.account.code
+	code := c.outcome.refusal()
 	if refusal != nil {
-		code = asError(refusal).Code
+		code = AsError(refusal).Code
 	}
 	switch {
-	case c.caller.id() == "":
+	case c.caller.ID() == "":
 		if code == identity.CodeUnauthenticated || code == identity.CodeProofInvalid {
-			a.strangers.note(c, code)
+			a.anonymous.note(c, code)
 		}
 		return refusal
 	case code == identity.CodeAuditUnavailable || code == identity.CodeRateLimited:
 		return refusal
-	case c.account.closed && refusal == nil:
+	case c.Audit.Recorded && refusal == nil:
 		return nil
 	}
 	kind := c.kindOfRecord(code)
 	if kind == "" {
 		return refusal
 	}
-	r := a.draft(c)
+	r := a.NewRecord(c)
 	r.Kind = kind
-	c.tell(r, code)
+	c.fillOutcome(r, code)
 	if refusal != nil {
-		c.tellRefusal(r, asError(refusal))
+		c.FillRefusal(r, AsError(refusal))
 	}
-	if _, err := a.append(c, r); err != nil {
+	if _, err := a.WriteRecord(c, r); err != nil {
 		return c.withoutRecord(err, refusal)
 	}
 	return refusal
@@ -160,11 +160,11 @@ func (a *API) account(c *call, refusal error) error {
 
 // withoutRecord answers a request that was served and could not be recorded. A stop holds all the same, and is not to be
 // taken for one that failed. A change that was made is said to be so.
-func (c *call) withoutRecord(err, refusal error) error {
+func (c *Call) withoutRecord(err, refusal error) error {
 	switch {
-	case c.route.stops != nil || c.account.kind == audit.KindRevoke:
+	case c.route.Stops != nil || c.Audit.Kind == audit.KindRevoke:
 		return refusal
-	case refusal == nil && c.route.Kind == KindWrite && c.ctx.Response.StatusCode() < 300:
+	case refusal == nil && c.route.Kind == KindWrite && c.outcome.succeeded():
 		return identity.Errorf(identity.CodeAuditUnavailable, "the change was made, but this node could not record it in its audit log").
 			WithHint("the index in this answer is that of the change; the log of the node says what is wrong").WithCause(err)
 	}
@@ -172,11 +172,11 @@ func (c *call) withoutRecord(err, refusal error) error {
 }
 
 // kindOfRecord says what kind of record a request leaves, or "" for none.
-func (c *call) kindOfRecord(code identity.Code) audit.Kind {
+func (c *Call) kindOfRecord(code identity.Code) audit.Kind {
 	switch {
-	case c.account.kind != "":
-		return c.account.kind
-	case c.route.Kind == KindRead && c.route.Produces != mediaBinary: // a backup is more than a read
+	case c.Audit.Kind != "":
+		return c.Audit.Kind
+	case c.route.Kind == KindRead && c.route.Produces != MediaBinary: // a backup is more than a read
 		if code == identity.CodeForbidden {
 			return audit.KindRefuse
 		}
@@ -185,7 +185,7 @@ func (c *call) kindOfRecord(code identity.Code) audit.Kind {
 		return audit.KindRefuse
 	case c.route.Kind == KindOAuth || c.route.Kind == KindMint:
 		return ""
-	case len(c.account.handles) > 0 || c.route.Kept:
+	case len(c.Audit.handles) > 0 || c.route.Kept:
 		return audit.KindRevoke
 	}
 	for _, of := range kindsOfPaths {
@@ -203,4 +203,23 @@ var kindsOfPaths = []struct {
 	{"/api/v1/cluster/", audit.KindCluster},
 	{"/api/v1/policies", audit.KindPolicy},
 	{"/api/v1/approvals", audit.KindApproval},
+}
+
+// FillSession fills in what the nodes remember of a session.
+func (to *auditDraft) FillSession(r *audit.Record, e *sessions.Entry) {
+	r.Agent, r.Principal, r.Delegation, r.Audience, r.Expires = e.Agent(), e.Principal, e.Delegation, e.Audience, e.Expires
+	links := to.links[:0]
+	if e.Principal != "" {
+		links = append(links, audit.Link{User: e.Principal})
+	}
+	for i, agent := range e.Chain {
+		link := audit.Link{Agent: agent}
+		if i == 0 {
+			link.Delegation = e.Delegation
+		}
+		if len(links) < len(to.links) {
+			links = append(links, link)
+		}
+	}
+	r.Chain = links
 }

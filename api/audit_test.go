@@ -28,7 +28,7 @@ const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 func TestMintLeavesARecordWithAllItsFields(t *testing.T) {
 	l := newLent(t)
 	n := l.g.nodes[1]
-	minted := ok[wire.Token](n.send("POST", tokenPath, exchangeForm(l.delegation.ID, typeDelegation, url.Values{"trigger_reason": {"user asked"}}), l.inbox,
+	minted := ok[wire.Token](n.send("POST", TokenPath, exchangeForm(l.delegation.ID, typeDelegation, url.Values{"trigger_reason": {"user asked"}}), l.inbox,
 		with("Traceparent", traceparent), with(wire.HeaderRequestID, "req-1")), 200)
 	r := n.record(audit.Query{Session: minted.SessionID})
 	require.Equal(t, audit.KindExchange, r.Kind)
@@ -60,7 +60,7 @@ func TestRefusedMintLeavesARecord(t *testing.T) {
 	l := newLent(t)
 	l.g.setUp(t, fsm.PutPolicy{Policy: identity.Policy{ID: "no-drafts", Text: `forbid (principal, action == Action::"CreateSession", resource) when { context.scopes.contains("gmail.draft") };`}})
 	l.g.setUp(t, fsm.PutPolicy{Policy: identity.Policy{ID: "no-mail", Mode: identity.PolicyMonitor, Text: `forbid (principal, action == Action::"CreateSession", resource);`}})
-	l.n.send("POST", tokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.inbox).refusedOAuth(400, "access_denied")
+	l.n.send("POST", TokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.inbox).refusedOAuth(400, "access_denied")
 	r := l.n.record(audit.Query{Kinds: []audit.Kind{audit.KindExchange}})
 	require.Equal(t, audit.Denied, r.Decision)
 	require.Equal(t, audit.Failure, r.Outcome)
@@ -180,7 +180,7 @@ func TestNoRecordNoToken(t *testing.T) {
 	parent := l.exchange(l.inbox, l.delegation.ID, typeDelegation, nil)
 	require.NoError(t, l.n.log.Close(context.Background())) // as good as a disk that takes nothing any more
 
-	l.n.send("POST", tokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.inbox).refusedOAuth(503, "temporarily_unavailable")
+	l.n.send("POST", TokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.inbox).refusedOAuth(503, "temporarily_unavailable")
 	l.n.send("POST", "/api/v1/sessions", `{"agent_id":"inbox-assistant"}`).refused(identity.CodeAuditUnavailable)
 	l.n.send("POST", "/oauth2/introspect", url.Values{"token": {parent.AccessToken}, "tool": {"x"}}, basic("gmail", l.application)).
 		refusedOAuth(503, "temporarily_unavailable")
@@ -223,6 +223,7 @@ func (w wholeAudit) Failing(audit.Kind) error { return w.Log.Failing() }
 type failingAudit struct{ Auditor }
 
 func (failingAudit) Failing(audit.Kind) error { return audit.ErrWrite }
+
 func (failingAudit) Queue(context.Context, *audit.Record) (audit.Ticket, error) {
 	return audit.Ticket{}, audit.ErrWrite
 }

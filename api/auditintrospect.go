@@ -9,51 +9,51 @@ import (
 )
 
 // recordsIntrospection reports whether the introspection that the call asks for is one to be recorded.
-func (a *API) recordsIntrospection(c *call) bool {
+func (a *API) recordsIntrospection(c *Call) bool {
 	switch a.Introspections {
 	case IntrospectionsAll:
 		return true
 	case IntrospectionsNone:
 		return false
 	}
-	return c.account.tool != ""
+	return c.Audit.tool != ""
 }
 
-// accountIntrospection records what is about to be said of a token.
-func (a *API) accountIntrospection(c *call, claims *tokens.Claims, active bool) error {
+// RecordIntrospection records what is about to be said of a token.
+func (a *API) RecordIntrospection(c *Call, claims *tokens.Claims, active bool) error {
 	if !a.recordsIntrospection(c) {
-		c.account.closed = true
+		c.Audit.Recorded = true
 		return nil
 	}
-	c.account.kind = audit.KindIntrospect
+	c.Audit.Kind = audit.KindIntrospect
 	if claims != nil {
-		c.account.claims = claims
+		c.Audit.Claims = claims
 	}
-	r := a.draft(c)
-	c.tellIntrospection(r)
+	r := a.NewRecord(c)
+	c.fillIntrospection(r)
 	if active {
 		r.Decision, r.Reason = audit.Allowed, ""
-	} else if claims != nil && c.account.reason == "" {
+	} else if claims != nil && c.Audit.Reason == "" {
 		r.Reason = "audience"
 	}
-	if _, err := a.append(c, r); err != nil {
+	if _, err := a.WriteRecord(c, r); err != nil {
 		return err
 	}
-	c.account.closed = true
+	c.Audit.Recorded = true
 	return nil
 }
 
-func (c *call) tellIntrospection(r *audit.Record) {
-	c.account.tellClaims(r, c.account.claims)
+func (c *Call) fillIntrospection(r *audit.Record) {
+	c.Audit.FillClaims(r, c.Audit.Claims)
 	r.Decision, r.Outcome = audit.Denied, ""
 	if r.Reason == "" {
-		r.Reason = c.account.reason
+		r.Reason = c.Audit.Reason
 	}
 }
 
-// judged returns the claims of a token, or nil where it is not good, and keeps the reason for the record.
-func (a *API) judged(c *call, token []byte) (*tokens.Claims, error) {
-	c.account.reason, c.account.claims = "", nil
+// VerifyToken returns the claims of a token, or nil where it is not good, and keeps the reason for the record.
+func (a *API) VerifyToken(c *Call, token []byte) (*tokens.Claims, error) {
+	c.Audit.Reason, c.Audit.Claims = "", nil
 	claims, err := a.Verifier.Verify(token)
 	if err == nil {
 		return claims, nil
@@ -63,18 +63,18 @@ func (a *API) judged(c *call, token []byte) (*tokens.Claims, error) {
 		return nil, err
 	}
 	// The claims are there where a node's key has signed them: whose token it was belongs into the record.
-	c.account.reason, c.account.claims = string(refusal.Reason), refusal.Claims
+	c.Audit.Reason, c.Audit.Claims = string(refusal.Reason), refusal.Claims
 	return nil, nil
 }
 
 // maxTool bounds the name of a tool.
 const maxTool = 256
 
-// toolOf takes over the tool for whose call a token is looked at.
-func (c *call) toolOf(tool string) error {
+// SetTool takes over the tool for whose call a token is looked at.
+func (c *Call) SetTool(tool string) error {
 	if len(tool) > maxTool {
 		return identity.Errorf(identity.CodeInvalid, "the parameter tool has %d bytes; at most %d are allowed", len(tool), maxTool)
 	}
-	c.account.tool = tool
+	c.Audit.tool = tool
 	return nil
 }

@@ -37,7 +37,7 @@ func (s *story) tells(route, method, path string, body any, want []string, optio
 
 func (s *story) asksFor(route, method, path string, body any, options ...option) (a answer, records []string) {
 	s.t.Helper()
-	if !slices.ContainsFunc(Routes(), func(r Route) bool { return r.Name == route && r.Method == method }) {
+	if !slices.ContainsFunc(s.g.nodes[0].api.routes, func(r Route) bool { return r.Name == route && r.Method == method }) {
 		s.t.Fatalf("there is no route %s %s", method, route)
 	}
 	s.asks++
@@ -64,9 +64,9 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	const v1 = "/api/v1"
 
 	// What is decided by a token.
-	parent := ok[wire.Token](s.tells("token", "POST", tokenPath, exchangeForm(s.delegation.ID, typeDelegation, nil), one("exchange token allowed"), s.inbox), 200)
-	s.tells("token", "POST", tokenPath, url.Values{"grant_type": {grantClientCredentials}}, one("mint token allowed"), s.sub)
-	hop := ok[wire.Token](s.tells("token", "POST", tokenPath, exchangeForm(parent.AccessToken, typeAccessToken, nil), one("exchange token allowed ses_*"), s.sub), 200)
+	parent := ok[wire.Token](s.tells("token", "POST", TokenPath, exchangeForm(s.delegation.ID, typeDelegation, nil), one("exchange token allowed"), s.inbox), 200)
+	s.tells("token", "POST", TokenPath, url.Values{"grant_type": {grantClientCredentials}}, one("mint token allowed"), s.sub)
+	hop := ok[wire.Token](s.tells("token", "POST", TokenPath, exchangeForm(parent.AccessToken, typeAccessToken, nil), one("exchange token allowed ses_*"), s.sub), 200)
 	session := ok[wire.Session](s.tells("createSession", "POST", v1+"/sessions", `{"agent_id":"inbox-assistant","principal_user_id":"user@company.com"}`, one("mint createSession allowed")), 201)
 	lent := s.n.send("POST", v1+"/sessions", `{"agent_id":"inbox-assistant","principal_user_id":"new@company.com"}`, with(wire.HeaderRequestID, "lends"))
 	require.Equal(t, 201, lent.Status)
@@ -83,7 +83,7 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	s.tells("revokeToken", "POST", "/oauth2/revoke", url.Values{"token": {hop.AccessToken}}, one("revoke revokeToken allowed"), s.sub)
 
 	// What humans decide.
-	asked := ok[wire.Backchannel](s.tells("backchannelAuthentication", "POST", backchannelPath, url.Values{"login_hint": {"user@company.com"}, "binding_message": {"mail"}},
+	asked := ok[wire.Backchannel](s.tells("backchannelAuthentication", "POST", BackchannelPath, url.Values{"login_hint": {"user@company.com"}, "binding_message": {"mail"}},
 		[]string{"approval requestApproval allowed approvals/apr_*", "approval backchannelAuthentication allowed"}, s.inbox), 200)
 	ahead := s.n.record(audit.Query{Approval: asked.AuthRequestID, Target: "approvals/" + asked.AuthRequestID})
 	require.Equal(t, "inbox-assistant user@company.com mail", strings.Join([]string{ahead.Agent, ahead.Principal, ahead.Detail}, " "))
@@ -144,7 +144,7 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	// What ends something.
 	write("revokeSession", "DELETE", "/sessions/"+session.SessionID, nil, "revoke revokeSession allowed sessions/ses_*")
 	write("endSessions", "DELETE", "/sessions?agent=inbox-assistant", nil, "revoke endSessions allowed sessions")
-	s.tells("revokeGlobally", "POST", globalRevocationPath, byEmail("ann@company.com"), one("revoke revokeGlobally allowed principals/ann@company.com"), token(s.n.root))
+	s.tells("revokeGlobally", "POST", GlobalRevocationPath, byEmail("ann@company.com"), one("revoke revokeGlobally allowed principals/ann@company.com"), token(s.n.root))
 	write("revoke", "POST", "/revocations", `{"principal_id":"ann@company.com","reason":"INC-1"}`, "revoke revoke allowed revocations")
 	write("withdrawDelegation", "DELETE", "/delegations/"+second.ID, nil, "revoke withdrawDelegation allowed delegations/dlg_*")
 	s.tells("withdrawMyDelegation", "DELETE", v1+"/me/delegations/"+s.delegation.ID, nil, one("revoke withdrawMyDelegation allowed me/delegations/dlg_*"), bearer(s.issuer.idToken(s.g, "user@company.com", nil)))
@@ -161,12 +161,12 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	write("deleteApplication", "DELETE", "/applications/zendesk", nil, "admin deleteApplication allowed applications/zendesk")
 	write("removeMember", "DELETE", "/cluster/members/n1", nil, "cluster removeMember allowed cluster/members/n1")
 	// A cluster that holds something refuses a backup, and records that somebody has tried.
-	refused, records := s.asksFor("restoreSnapshot", "POST", v1+"/cluster/snapshot", "no backup", contentType(mediaBinary))
+	refused, records := s.asksFor("restoreSnapshot", "POST", v1+"/cluster/snapshot", "no backup", contentType(MediaBinary))
 	require.GreaterOrEqual(t, refused.Status, 400)
 	require.Equal(t, one("cluster restoreSnapshot allowed cluster/snapshot"), records)
 
-	for _, route := range Routes() {
-		reads := route.Kind == KindPublic || route.Kind == KindRead && route.Produces != mediaBinary
+	for _, route := range allRoutes(t) {
+		reads := route.Kind == KindPublic || route.Kind == KindRead && route.Produces != MediaBinary
 		require.Equal(t, !reads, s.told[route.Name], "%s: say above what it leaves, if it decides or changes anything", route.Name)
 	}
 	s.refusals()
@@ -175,7 +175,7 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 // refusals have whoever lacks the role be refused by every route, and recorded once.
 func (s *story) refusals() {
 	s.g.addToken(s.t, "dpt_provisioner", identity.APIToken{Name: "p", Roles: []identity.Role{identity.RoleProvisioner}})
-	for _, route := range Routes() {
+	for _, route := range s.g.nodes[0].api.routes {
 		if len(route.Roles) == 0 {
 			continue
 		}

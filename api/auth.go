@@ -2,26 +2,32 @@ package api
 
 import (
 	"bytes"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
 )
 
-// enter finds out who calls, charges the request to them, and sees to it that the state is as new as the
+// Authenticate finds out who calls, charges the request to them, and sees to it that the state is as new as the
 // request asks for. It waits last, so that nobody waits for free. A credential that this node does not know may
 // be one that was made at another node a moment ago: after the wait it is looked up again. A proof that is good
 // only once is used up when all that is done.
-func (a *API) enter(c *call, identify func(*call) error) error {
-	if err := a.find(c, identify); err != nil {
+func (a *API) Authenticate(c *Call, identify func(*Call) error) error {
+	if err := a.findCaller(c, identify); err != nil {
 		return err
 	}
-	return a.useUp(c)
+	if c.assertion == nil || c.origin != nil { // the origin has used it up, and repeats it to each leader
+		return nil
+	}
+	return a.useAssertion(c)
 }
 
-func (a *API) find(c *call, identify func(*call) error) error {
+func (a *API) findCaller(c *Call, identify func(*Call) error) error {
 	c.identify = identify
 	unknown := identify(c)
 	if err := a.admit(c); err != nil {
@@ -30,60 +36,60 @@ func (a *API) find(c *call, identify func(*call) error) error {
 	if !c.consulted { // nothing was shown that a newer state might know
 		return unknown
 	}
-	moved, err := a.reach(c)
+	moved, err := a.reachIndex(c)
 	if err != nil {
 		return err
 	}
 	if !moved {
 		return unknown
 	}
-	return c.identifyAgain()
+	return c.IdentifyAgain()
 }
 
-// identifyAgain finds the caller in another view than before.
-func (c *call) identifyAgain() error {
+// IdentifyAgain finds the caller in another view than before.
+func (c *Call) IdentifyAgain() error {
 	c.caller, c.assertion = caller{}, nil
 	return c.identify(c)
 }
 
-// authorize finds out who calls an admin route and whether they may.
-func (a *API) authorize(c *call) error {
+// Authorize finds out who calls an admin route and whether they may.
+func (a *API) Authorize(c *Call) error {
 	if c.route.User {
-		return a.enter(c, (*call).identifyUser)
+		return a.Authenticate(c, (*Call).identifyUser)
 	}
 	if c.asApplication() {
-		return a.enter(c, (*call).identifyValidator)
+		return a.Authenticate(c, (*Call).identifyValidator)
 	}
-	identify := (*call).identifyToken
+	identify := (*Call).identifyToken
 	switch {
 	case c.route.Clients:
-		identify = (*call).identifyAsker
-	case c.route.Path == globalRevocationPath:
-		identify = (*call).identifyRevoker
+		identify = (*Call).identifyAsker
+	case c.route.Path == GlobalRevocationPath:
+		identify = (*Call).identifyRevoker
 	}
-	if err := a.enter(c, identify); err != nil {
+	if err := a.Authenticate(c, identify); err != nil {
 		return err
 	}
-	return c.mayCall()
+	return c.MayCall()
 }
 
-// mayCall wants of the holder of an API token one of the route's roles, and of an agent that it is active. Of what else
+// MayCall wants of the holder of an API token one of the route's roles, and of an agent that it is active. Of what else
 // agents and applications may do, where they may call it at all, the handler knows.
-func (c *call) mayCall() error {
-	if c.caller.token == nil && c.route.Clients {
-		if c.caller.agent != nil {
-			return policy.MayAct(c.caller.agent, nil)
+func (c *Call) MayCall() error {
+	if c.caller.Token == nil && c.route.Clients {
+		if c.caller.Agent != nil {
+			return policy.MayAct(c.caller.Agent, nil)
 		}
 		return nil
 	}
-	if c.caller.user != nil { // whom their identity provider speaks for
+	if c.caller.User != nil { // whom their identity provider speaks for
 		return nil
 	}
-	return requireRole(c.caller.token, c.route.Roles)
+	return RequireRole(c.caller.Token, c.route.Roles)
 }
 
-// requireRole wants any one of the roles, if there are any; admin stands for all.
-func requireRole(token *identity.APIToken, roles []identity.Role) error {
+// RequireRole wants any one of the roles, if there are any; admin stands for all.
+func RequireRole(token *identity.APIToken, roles []identity.Role) error {
 	if len(roles) == 0 {
 		return nil
 	}
@@ -101,14 +107,14 @@ func requireRole(token *identity.APIToken, roles []identity.Role) error {
 }
 
 // identifyToken reads `Authorization: SSWS …` or `Bearer …`.
-func (c *call) identifyToken() error {
-	scheme, secret := authorization(c.ctx)
-	if !equalFold(scheme, "ssws") && !equalFold(scheme, "bearer") || len(secret) == 0 {
+func (c *Call) identifyToken() error {
+	scheme, secret := Authorization(c.ctx)
+	if !EqualFold(scheme, "ssws") && !EqualFold(scheme, "bearer") || len(secret) == 0 {
 		return identity.Errorf(identity.CodeUnauthenticated, "the request has no API token").
 			WithHint("send Authorization: SSWS <token>")
 	}
 	c.consulted = true
-	token, ok := c.view.APITokenByHash(identity.HashSecret(textOf(secret)))
+	token, ok := c.view.APITokenByHash(identity.HashSecret(TextOf(secret)))
 	if !ok || !token.ActiveAt(c.now) {
 		return identity.Errorf(identity.CodeUnauthenticated, "the API token is unknown, deleted or expired")
 	}
@@ -116,13 +122,13 @@ func (c *call) identifyToken() error {
 		return identity.Errorf(identity.CodeUnauthenticated, "the API token comes from the backup, and may have been deleted since").
 			WithHint("use one of this cluster's own until `deputy cluster open`")
 	}
-	c.caller = caller{token: token, credential: token.ID}
+	c.caller = caller{Token: token, Credential: token.ID}
 	return nil
 }
 
-// authorization splits the header into scheme and credentials. Two such headers are none: another server on
+// Authorization splits the header into scheme and credentials. Two such headers are none: another server on
 // the way may have looked at the other one.
-func authorization(ctx *fasthttp.RequestCtx) (scheme, rest []byte) {
+func Authorization(ctx *fasthttp.RequestCtx) (scheme, rest []byte) {
 	headers := ctx.Request.Header.PeekAll(fasthttp.HeaderAuthorization)
 	if len(headers) != 1 {
 		return nil, nil
@@ -132,15 +138,35 @@ func authorization(ctx *fasthttp.RequestCtx) (scheme, rest []byte) {
 }
 
 // challenge is the WWW-Authenticate of a 401.
-func (r *Route) challenge(c *call) string {
+func (r *Route) challenge(c *Call) string {
 	if r.speaksOAuth() {
 		return `Basic realm="deputy"`
 	}
 	if c.asApplication() {
 		return `Basic realm="deputy"`
 	}
-	if scheme, _ := authorization(c.ctx); len(scheme) > 0 {
+	if scheme, _ := Authorization(c.ctx); len(scheme) > 0 {
 		return `Bearer realm="deputy", error="invalid_token"`
 	}
 	return `Bearer realm="deputy"`
+}
+
+// admit charges the request to its caller, or to the client's address where nobody has proved to be anybody.
+// A forwarded request was charged where it came in.
+func (a *API) admit(c *Call) error {
+	if a.limiter == nil || c.origin != nil {
+		return nil
+	}
+	left, wait := a.limiter.take(a.limiter.key(c), a.Clock())
+	h := &c.ctx.Response.Header
+	h.Set(wire.HeaderRateLimit, strconv.Itoa(int(a.limiter.burst)))
+	h.Set(wire.HeaderRateRemaining, strconv.Itoa(int(left)))
+	full := time.Duration((a.limiter.burst - left) / a.limiter.rate * float64(time.Second))
+	h.Set(wire.HeaderRateReset, strconv.FormatInt(a.Clock().Add(full).Unix()+1, 10))
+	if wait == 0 {
+		return nil
+	}
+	h.Set(fasthttp.HeaderRetryAfter, strconv.Itoa(int(wait/time.Second)+1))
+	return identity.Errorf(identity.CodeRateLimited, "this caller may make %d requests per second", int(a.limiter.rate)).
+		WithHint("wait as long as Retry-After says")
 }

@@ -4,65 +4,98 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"net/netip"
-	"net/url"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
 	"github.com/deputy-id/deputy/proofs"
 )
 
-// call is one request on its way through the surface. Calls are pooled: nothing of one may be kept when its
-// handler has returned, and a handler copies into the response what it wants to answer.
-type call struct {
-	api    *API
-	ctx    *fasthttp.RequestCtx
-	route  *Route
-	id     []byte           // request id, in scratch
-	origin *envelope        // non-nil at the leader: the request was forwarded by another node
-	lease  time.Duration    // noted before now and view were read: the answer is held to it
-	view   *fsm.View        // the one state that the request is served from
-	now    identity.Instant // when the request was read
-	caller caller
-	payer  string // whose share the request takes, where that is not the caller's; see key
-	source netip.Addr
+// Call is one request on its way through the API. Handlers can read the request, the caller and the state, but only the
+// frame can change them. Calls are pooled, so a handler keeps nothing of one after it returns.
+type Call struct {
+	api *API
+	received
+	reading
+	authentication
 
-	identify  func(*call) error // finds the caller in the view
-	grantor   *user             // whom an identity assertion grant names, and its text
-	grantText []byte
-	assertion *proofs.Assertion // that the caller has proved itself with, not used up yet
-	consulted bool              // a credential was looked up: refusals from here on may rest on the state
-	settled   bool              // the log or the leader decided: no lease of this node's is needed
+	Session Session    // the session that the request asks for, if any
+	Audit   auditDraft // what the audit record needs beyond the request
+	Buf     []byte     // scratch for a response that is appended by hand
 
-	// Of a mint that a human had to approve.
-	approvalID string             // that the request names
-	granted    *identity.Approval // the yes that the mint uses up
-	used       bool               // and has used up
-	redeems    bool               // the request is a poll for that yes, and says nothing else of what is wanted
-
-	// Of a write.
 	command commandPlan
-	seed    *seedReader // ids and secrets that the write makes
+	seed    *seedReader // ids and secrets that a write makes
+	outcome outcome
+}
 
-	// Scratch of the hot path, kept between requests.
+// received is the request as it arrived.
+type received struct {
+	ctx      *fasthttp.RequestCtx
+	route    *Route
+	id       []byte // in idBuffer
 	idBuffer [64]byte
-	decoded  [maxClientCredentials]byte
-	entropy  [10]byte
-	buf      []byte
+	source   netip.Addr
+	origin   *envelope // at the leader, of a request that another node has forwarded
 	form     form
-	request  policy.Request
-	grant    policy.Grant
-	signedBy identity.Handle // of the key that signed the token
-	lent     fsm.Lent        // what the session rests on, where it was there already
-	account  account         // what is recorded of it
-	audience []string
+}
+
+// reading is the state that a request is served from.
+type reading struct {
+	lease   time.Duration // noted before now and view
+	now     identity.Instant
+	view    *fsm.View
+	settled bool // the log or the leader has decided, so the response needs no lease
+}
+
+// authentication is what the frame knows about the caller.
+type authentication struct {
+	caller    caller
+	payer     string            // whose quota the request takes, if not the caller's
+	identify  func(*Call) error // finds the caller in the view
+	assertion *proofs.Assertion // the caller's proof, until it is used up
+	consulted bool              // a credential was looked up, so a refusal may depend on the state
+	decoded   [maxClientCredentials]byte
+}
+
+// HTTP is the exchange below the call. Its bytes end with the handler.
+func (c *Call) HTTP() *fasthttp.RequestCtx { return c.ctx }
+
+// Route is the row of the table that the request has matched.
+func (c *Call) Route() *Route { return c.route }
+
+// ID names the request in responses, logs and audit records.
+func (c *Call) ID() []byte { return c.id }
+
+// Source is the client's address, or the zero value if it is unknown.
+func (c *Call) Source() netip.Addr { return c.source }
+
+// Forwarded reports whether another node has forwarded the request to this leader.
+func (c *Call) Forwarded() bool { return c.origin != nil }
+
+// Form holds the fields after ReadForm.
+func (c *Call) Form() *form { return &c.form }
+
+// Caller is the authenticated caller.
+func (c *Call) Caller() caller { return c.caller }
+
+// View is the one state that the request is served from.
+func (c *Call) View() *fsm.View { return c.view }
+
+// Now is the time at which the view was taken.
+func (c *Call) Now() identity.Instant { return c.now }
+
+// Lease is the lease that was noted before the view was taken.
+func (c *Call) Lease() time.Duration { return c.lease }
+
+// WhatIf returns a call of the same caller on the same state, at another time and from another address. It serves
+// simulated decisions, and can't respond.
+func (c *Call) WhatIf(now identity.Instant, source netip.Addr) *Call {
+	other := &Call{api: c.api, reading: c.reading}
+	other.route, other.id, other.caller, other.now, other.source = c.route, c.id, c.caller, now, source
+	return other
 }
 
 type callPool struct{ pool sync.Pool }
@@ -70,51 +103,51 @@ type callPool struct{ pool sync.Pool }
 // maxKeptBuffer keeps one odd answer from pinning its buffer for ever.
 const maxKeptBuffer = 64 << 10
 
-func (p *callPool) get() *call {
-	if c, ok := p.pool.Get().(*call); ok {
+func (p *callPool) get() *Call {
+	if c, ok := p.pool.Get().(*Call); ok {
 		return c
 	}
-	return &call{buf: make([]byte, 0, 4<<10)}
+	return &Call{Buf: make([]byte, 0, 4<<10)}
 }
 
-func (p *callPool) put(c *call) {
-	if cap(c.buf) > maxKeptBuffer {
+func (p *callPool) put(c *Call) {
+	if cap(c.Buf) > maxKeptBuffer {
 		return
 	}
-	clear(c.audience)
+	clear(c.Session.Audience)
 	c.form.reset()
-	buf, audience, form := c.buf[:0], c.audience[:0], c.form
-	*c = call{} // by itself: a literal with fields would be made elsewhere first, and copied
-	c.buf, c.audience, c.form = buf, audience, form
+	buf, audience, form := c.Buf[:0], c.Session.Audience[:0], c.form
+	*c = Call{} // by itself: a literal with fields would be made elsewhere first, and copied
+	c.Buf, c.Session.Audience, c.form = buf, audience, form
 	p.pool.Put(c)
 }
 
 // caller is who asks. Exactly one of the four is set on an authenticated request.
 type caller struct {
-	token       *identity.APIToken
-	agent       *identity.Agent
-	application *identity.Application
-	user        *user
-	credential  string // crd_… that an agent or application proved itself with; an API token's own tok_…; iss_… of who vouched for a user
+	Token       *identity.APIToken
+	Agent       *identity.Agent
+	Application *identity.Application
+	User        *User
+	Credential  string // crd_… that an agent or application proved itself with; an API token's own tok_…; iss_… of who vouched for a user
 }
 
-// id names the caller in the log and in the audit trail.
-func (c *caller) id() string {
+// ID names the caller in the log and in the audit trail.
+func (c caller) ID() string {
 	switch {
-	case c.token != nil:
-		return c.token.ID
-	case c.agent != nil:
-		return c.agent.Name
-	case c.application != nil:
-		return c.application.Name
-	case c.user != nil:
-		return c.user.Principal
+	case c.Token != nil:
+		return c.Token.ID
+	case c.Agent != nil:
+		return c.Agent.Name
+	case c.Application != nil:
+		return c.Application.Name
+	case c.User != nil:
+		return c.User.Principal
 	}
 	return ""
 }
 
 // setID takes over a sane X-Request-Id, or makes one.
-func (c *call) setID(now identity.Instant) {
+func (c *Call) setID(now identity.Instant) {
 	if given := c.ctx.Request.Header.PeekCanonical(headerRequestID); len(given) > 0 && len(given) <= len(c.idBuffer) && saneID(given) && !holdsSecret(given) {
 		c.id = append(c.idBuffer[:0], given...)
 	} else {
@@ -132,7 +165,7 @@ func (c *call) setID(now identity.Instant) {
 
 // showID says which request the answer belongs to. A route that echoes gives the caller's id back as it is, whatever it is
 // made of; in the log and in the audit trail stands one that is sane.
-func (c *call) showID() {
+func (c *Call) showID() {
 	id := c.id
 	if c.route.Echoes {
 		if given := c.ctx.Request.Header.PeekCanonical(headerRequestID); len(given) > 0 && !holdsSecret(given) {
@@ -161,114 +194,12 @@ func saneID(id []byte) bool {
 	return true
 }
 
-// param returns a path parameter, percent-decoded: the router matches the path as it was sent, so that an id
-// may hold a slash.
-func (c *call) param(name string) (string, error) {
-	raw, _ := c.ctx.UserValue(name).(string)
-	value, err := url.PathUnescape(raw)
-	if err != nil || value == "" || strings.IndexFunc(value, func(r rune) bool { return r < ' ' || r == 0x7f }) >= 0 {
-		return "", invalidParameter(name, "in the path is not well-formed")
-	}
-	return value, nil
-}
-
-// query returns a query parameter, "" where it is absent.
-func (c *call) query(name string) string { return string(c.ctx.QueryArgs().Peek(name)) }
-
-// queryID reads a query parameter that holds an id. No id has a space: what arrives as one was typed as a plus, as in
-// user+tag@example.com.
-func (c *call) queryID(name string) string { return strings.ReplaceAll(c.query(name), " ", "+") }
-
-// spellings are the ids that the state has of a person, for filters of what was noted under any of them.
-func (c *call) spellings(principal string) []string {
-	if principal == "" {
-		return nil
-	}
-	return c.view.Spellings(principal)
-}
-
-// flag reads a boolean query parameter.
-func (c *call) flag(name string) (bool, error) {
-	switch text := c.query(name); text {
-	case "", "false":
-		return false, nil
-	case "true":
-		return true, nil
-	default:
-		return false, invalidParameter(name, "is %.40q; it must be true or false", text)
-	}
-}
-
-// limit reads the size of a list.
-func (c *call) limit() (int, error) {
-	text := c.query("limit")
-	if text == "" {
-		return wire.DefaultLimit, nil
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 || n > wire.MaxLimit {
-		return 0, invalidParameter("limit", "is %.40q; it must be a number between 1 and %d", text, wire.MaxLimit)
-	}
-	return n, nil
-}
-
-// checkQuery refuses parameters that the route does not have: a mistyped ?dry_run must not become a kill.
-func (c *call) checkQuery() error {
-	for name, value := range c.ctx.QueryArgs().All() {
-		if !c.route.takes(string(name)) {
-			known := "it takes none"
-			if names := c.route.queryNames(); names != "" {
-				known = "it takes " + names
-			}
-			return invalidParameter(strconv.Quote(string(name[:min(len(name), 64)])), "is unknown to this path; %s", known)
-		}
-		if len(value) == 0 && !mayBeEmpty(string(name)) {
-			return invalidParameter(string(name), "has no value; give it one, or leave it out")
-		}
-	}
-	for name := range c.ctx.QueryArgs().All() {
-		if len(c.ctx.QueryArgs().PeekMultiBytes(name)) > 1 {
-			return invalidParameter(string(name), "is there more than once")
-		}
-	}
-	return nil
-}
-
-// mayBeEmpty reports whether a query parameter means the same where it is empty as where it is absent: the cursor of the
-// first page, and a reason that nobody gave. Any other would silently lose what it asks for: ?dry_run= would stop an agent,
-// and ?agent= would list those of all.
-func mayBeEmpty(name string) bool { return name == "after" || name == "reason" }
-
-// body decodes the JSON body strictly.
-func (c *call) body(into any) error {
-	if err := c.wantMedia(contentTypeJSON); err != nil {
-		return err
-	}
-	return decode(c.ctx.PostBody(), into)
-}
-
-// openBody is body for formats that others define and extend: members that are unknown here are ignored.
-func (c *call) openBody(into any) error {
-	if err := c.wantMedia(contentTypeJSON); err != nil {
-		return err
-	}
-	return decodeFrom(&jsonReader{data: c.ctx.PostBody(), open: true}, into)
-}
-
-// optionalBody is body for routes that can do without.
-func (c *call) optionalBody(into any) error {
-	if len(c.ctx.PostBody()) == 0 {
-		return nil
-	}
-	return c.body(into)
-}
-
-// wantMedia holds the request to one of the media types, parameters such as charset aside.
-func (c *call) wantMedia(types ...string) error {
+// WantMedia holds the request to one of the media types, parameters such as charset aside.
+func (c *Call) WantMedia(types ...string) error {
 	got, _, _ := bytes.Cut(c.ctx.Request.Header.ContentType(), []byte{';'})
 	got = bytes.TrimSpace(got)
 	for _, t := range types {
-		if len(got) == len(t) && equalFold(got, t) {
+		if len(got) == len(t) && EqualFold(got, t) {
 			return nil
 		}
 	}
@@ -276,8 +207,8 @@ func (c *call) wantMedia(types ...string) error {
 		WithHint("send Content-Type: %s", types[0])
 }
 
-// equalFold compares ASCII without regard to case; b is lower case.
-func equalFold(a []byte, b string) bool {
+// EqualFold compares ASCII without regard to case; b is lower case.
+func EqualFold(a []byte, b string) bool {
 	if len(a) != len(b) {
 		return false
 	}
@@ -290,25 +221,4 @@ func equalFold(a []byte, b string) bool {
 		}
 	}
 	return true
-}
-
-// created answers 201 with the place of the new object.
-func (c *call) created(location, id string, v any) error {
-	c.createdAt(location, id)
-	c.ctx.Response.SetBodyRaw(encodeJSON(v))
-	return nil
-}
-
-// createdAt is created but for the body.
-func (c *call) createdAt(location, id string) {
-	var text [128]byte
-	path := append(append(append(append(text[:0], c.mount()...), location...), '/'), url.PathEscape(id)...)
-	c.ctx.Response.Header.SetCanonical(headerLocation, path)
-	c.answers(fasthttp.StatusCreated)
-}
-
-// setIndex says at which log index the write is.
-func (c *call) setIndex(index uint64) {
-	var text [20]byte
-	c.ctx.Response.Header.SetCanonical(headerIndex, strconv.AppendUint(text[:0], index, 10))
 }

@@ -27,22 +27,29 @@ type answer struct {
 type option func(*http.Request)
 
 func also(name, value string) option { return func(r *http.Request) { r.Header.Add(name, value) } }
+
 func with(name, value string) option { return func(r *http.Request) { r.Header.Set(name, value) } }
-func anonymous(r *http.Request)      { r.Header.Del("Authorization") }
+
+func anonymous(r *http.Request) { r.Header.Del("Authorization") }
+
 func basic(id, secret string) option {
 	return func(r *http.Request) { r.SetBasicAuth(url.QueryEscape(id), url.QueryEscape(secret)) }
 }
-func token(secret string) option       { return with("Authorization", "SSWS "+secret) }
+
+func token(secret string) option { return with("Authorization", "SSWS "+secret) }
+
 func idempotencyKey(key string) option { return with(wire.HeaderIdempotencyKey, key) }
-func mergePatchBody(r *http.Request)   { r.Header.Set("Content-Type", mediaMergePatch) }
-func contentType(media string) option  { return with("Content-Type", media) }
+
+func mergePatchBody(r *http.Request) { r.Header.Set("Content-Type", MediaMergePatch) }
+
+func contentType(media string) option { return with("Content-Type", media) }
 
 // send makes a request as the admin and validates the answer against the OpenAPI document. A string or byte
 // body is sent as it is, url.Values as a form, anything else as JSON.
 func (n *node) send(method, path string, body any, options ...option) answer {
 	n.t.Helper()
 	var content io.Reader
-	media := contentTypeJSON
+	media := ContentTypeJSON
 	switch b := body.(type) {
 	case nil:
 	case string:
@@ -50,7 +57,7 @@ func (n *node) send(method, path string, body any, options ...option) answer {
 	case []byte:
 		content = bytes.NewReader(b)
 	case url.Values:
-		content, media = strings.NewReader(b.Encode()), mediaForm
+		content, media = strings.NewReader(b.Encode()), MediaForm
 	default:
 		text, err := json.Marshal(b)
 		require.NoError(n.t, err)
@@ -104,7 +111,7 @@ func (a answer) refused(code identity.Code) wire.Problem {
 	a.t.Helper()
 	p := a.problem()
 	require.Equal(a.t, code, p.Code(), "%s", a.Body)
-	require.Equal(a.t, verdicts[code].status, a.Status)
+	require.Equal(a.t, Problems[code].Status, a.Status)
 	return p
 }
 

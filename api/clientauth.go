@@ -3,9 +3,11 @@ package api
 import (
 	"bytes"
 	"encoding/base64"
+	"strings"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
 )
 
@@ -20,7 +22,7 @@ type clientCredentials struct {
 }
 
 // basicCredentials reads HTTP Basic as RFC 6749 section 2.3.1 has it: both halves are form-encoded first.
-func (c *call) basicCredentials(encoded []byte) (clientCredentials, error) {
+func (c *Call) basicCredentials(encoded []byte) (clientCredentials, error) {
 	if base64.StdEncoding.DecodedLen(len(encoded)) > len(c.decoded) {
 		return clientCredentials{}, badBasic()
 	}
@@ -53,36 +55,38 @@ const (
 )
 
 // The clients of the OAuth endpoints: an agent, an application, or either.
-func (c *call) identifyAgent() error       { return c.identifyClient(clientAgent) }
-func (c *call) identifyApplication() error { return c.identifyClient(clientApplication) }
-func (c *call) identifyEither() error      { return c.identifyClient(clientAgent | clientApplication) }
+func (c *Call) IdentifyAgent() error { return c.identifyClient(clientAgent) }
+
+func (c *Call) IdentifyApplication() error { return c.identifyClient(clientApplication) }
+
+func (c *Call) identifyEither() error { return c.identifyClient(clientAgent | clientApplication) }
 
 // identifyClient reads client_secret_basic, client_secret_post or private_key_jwt, exactly one of them, and finds the
 // agent or application that it proves.
-func (c *call) identifyClient(kinds clientKind) error {
+func (c *Call) identifyClient(kinds clientKind) error {
 	form := &c.form
-	posted := form.value(formClientSecret)
-	asserted := form.has(formAssertion) || form.has(formAssertionType)
-	scheme, rest := authorization(c.ctx)
+	posted := form.Value(formClientSecret)
+	asserted := form.Has(formAssertion) || form.Has(formAssertionType)
+	scheme, rest := Authorization(c.ctx)
 	var given clientCredentials
 	switch {
-	case bit(len(scheme) > 0)+bit(len(posted) > 0)+bit(asserted) > 1:
+	case Bit(len(scheme) > 0)+Bit(len(posted) > 0)+Bit(asserted) > 1:
 		return identity.Errorf(identity.CodeInvalid, "the client authenticates in two ways; RFC 6749 section 2.3 allows one per request")
 	case asserted:
 		return c.identifyByAssertion(kinds)
 	case len(scheme) > 0:
-		if !equalFold(scheme, "basic") {
+		if !EqualFold(scheme, "basic") {
 			return unknownClient("the client authenticates with the scheme %.16q; this endpoint takes Basic", scheme)
 		}
 		var err error
 		if given, err = c.basicCredentials(rest); err != nil {
 			return err
 		}
-		if id := form.value(formClientID); len(id) > 0 && !bytes.Equal(id, given.id) {
+		if id := form.Value(formClientID); len(id) > 0 && !bytes.Equal(id, given.id) {
 			return identity.Errorf(identity.CodeInvalid, "client_id differs from the Basic credentials")
 		}
 	case len(posted) > 0:
-		given = clientCredentials{id: form.value(formClientID), secret: posted}
+		given = clientCredentials{id: form.Value(formClientID), secret: posted}
 	default:
 		return unknownClient("the request has no client credentials")
 	}
@@ -94,14 +98,14 @@ func (c *call) identifyClient(kinds clientKind) error {
 
 // provesInForm reports whether the client says in the form who it is, and nothing of it in the Authorization header. It gets
 // no challenge, which is for that header: libraries stop there, and never read the reason (RFC 6749 section 5.2).
-func (c *call) provesInForm() bool {
+func (c *Call) provesInForm() bool {
 	return len(c.ctx.Request.Header.Peek(fasthttp.HeaderAuthorization)) == 0 &&
-		(c.form.has(formClientID) || c.form.has(formClientSecret) || c.form.has(formAssertion) || c.form.has(formAssertionType))
+		(c.form.Has(formClientID) || c.form.Has(formClientSecret) || c.form.Has(formAssertion) || c.form.Has(formAssertionType))
 }
 
-// identifyRunner finds the agent that wants a session of its own, by HTTP Basic.
-func (c *call) identifyRunner() error {
-	_, rest := authorization(c.ctx)
+// IdentifyRunner finds the agent that wants a session of its own, by HTTP Basic.
+func (c *Call) IdentifyRunner() error {
+	_, rest := Authorization(c.ctx)
 	given, err := c.basicCredentials(rest)
 	if err != nil {
 		return err
@@ -113,21 +117,21 @@ func (c *call) identifyRunner() error {
 }
 
 // proves looks the client up and, where the secret is one of its own, makes it the caller.
-func (c *call) proves(given clientCredentials, kinds clientKind) bool {
+func (c *Call) proves(given clientCredentials, kinds clientKind) bool {
 	c.consulted = true
-	hash := identity.HashSecret(textOf(given.secret))
+	hash := identity.HashSecret(TextOf(given.secret))
 	if kinds&clientAgent != 0 {
-		if agent, ok := c.view.Agent(textOf(given.id)); ok {
+		if agent, ok := c.view.Agent(TextOf(given.id)); ok {
 			if match := identity.MatchSecret(agent.Credentials, hash, c.now); match != nil {
-				c.caller = caller{agent: agent, credential: match.ID}
+				c.caller = caller{Agent: agent, Credential: match.ID}
 				return true
 			}
 		}
 	}
 	if kinds&clientApplication != 0 {
-		if application, ok := c.view.Application(textOf(given.id)); ok {
+		if application, ok := c.view.Application(TextOf(given.id)); ok {
 			if match := identity.MatchSecret(application.Credentials, hash, c.now); match != nil {
-				c.caller = caller{application: application, credential: match.ID}
+				c.caller = caller{Application: application, Credential: match.ID}
 				return true
 			}
 		}
@@ -138,4 +142,113 @@ func (c *call) proves(given clientCredentials, kinds clientKind) bool {
 func unknownClient(format string, args ...any) error {
 	return identity.Errorf(identity.CodeUnauthenticated, format, args...).
 		WithHint("use client_secret_basic or client_secret_post with an unexpired secret, or private_key_jwt with a registered key")
+}
+
+// identifyAsker finds an agent or application by HTTP Basic, or by a client assertion as bearer token, or else the holder
+// of an API token. No API token has two dots, and every assertion has.
+func (c *Call) identifyAsker() error {
+	scheme, rest := Authorization(c.ctx)
+	switch {
+	case EqualFold(scheme, "basic"):
+		given, err := c.basicCredentials(rest)
+		if err != nil {
+			return err
+		}
+		if !c.proves(given, clientAgent|clientApplication) {
+			return unknownClient("the client is unknown, or its secret is wrong or expired")
+		}
+		return nil
+	case EqualFold(scheme, "bearer") && bytes.IndexByte(rest, ' ') > 0: // see ownCredential
+		client, token, _ := bytes.Cut(rest, []byte{' '})
+		return c.identifyByWorkload(string(client), token, clientAgent|clientApplication)
+	case EqualFold(scheme, "bearer") && strings.Count(TextOf(rest), ".") == 2:
+		return c.proveByAssertion(rest, clientAgent|clientApplication)
+	}
+	return c.identifyToken()
+}
+
+func Bit(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// IdentifyEnder finds who may end sessions: a client, or the holder of an API token, which nodes of the first release
+// don't take here.
+func (c *Call) IdentifyEnder() error {
+	scheme, _ := Authorization(c.ctx)
+	if c.view.Format() < 2 || !EqualFold(scheme, "ssws") && !EqualFold(scheme, "bearer") {
+		return c.identifyEither()
+	}
+	if err := c.identifyToken(); err != nil {
+		return err
+	}
+	return RequireRole(c.caller.Token, SessionEnders)
+}
+
+// IdentifyByHeader finds the application by HTTP Basic alone: the body is no form.
+func (c *Call) IdentifyByHeader() error {
+	scheme, rest := Authorization(c.ctx)
+	if !EqualFold(scheme, "basic") {
+		return unknownClient("the request has no Basic credentials")
+	}
+	given, err := c.basicCredentials(rest)
+	if err != nil {
+		return err
+	}
+	if !c.proves(given, clientApplication) {
+		return unknownClient("the application is unknown, or its secret is wrong or expired")
+	}
+	return nil
+}
+
+// AuthenticateProxy finds the application that the proxy stands for. Unlike enter it waits for no index: the request's headers are
+// the agent's, who could have the application's requests wait.
+func (a *API) AuthenticateProxy(c *Call) error {
+	known := c.identifyProxy()
+	if err := a.admit(c); err != nil || known {
+		return err
+	}
+	if c.consulted {
+		if err := a.RequireLease(c); err != nil {
+			return err
+		}
+	}
+	a.anonymous.note(c, identity.CodeUnauthenticated)
+	// No 401, which the proxy would hand to the agent.
+	return &OAuthRefusal{identity.Errorf(identity.CodeInvalid, "the proxy does not prove to stand for an application").
+		WithHint("have it send %s: NAME:SECRET, with an unexpired secret of the application", wire.HeaderCredential), "invalid_client"}
+}
+
+func (c *Call) identifyProxy() bool {
+	given := c.ctx.Request.Header.PeekAll(wire.HeaderCredential)
+	if len(given) != 1 {
+		return false
+	}
+	id, secret, _ := bytes.Cut(given[0], []byte{':'})
+	return len(secret) > 0 && c.proves(clientCredentials{id: id, secret: secret}, clientApplication)
+}
+
+// asApplication reports whether the caller shows credentials of an application where those are taken: HTTP Basic, which
+// no API token comes with.
+func (c *Call) asApplication() bool {
+	if !c.route.Applications {
+		return false
+	}
+	scheme, _ := Authorization(c.ctx)
+	return EqualFold(scheme, "basic")
+}
+
+// identifyValidator finds the application that checks tokens by itself.
+func (c *Call) identifyValidator() error {
+	_, rest := Authorization(c.ctx)
+	given, err := c.basicCredentials(rest)
+	if err != nil {
+		return err
+	}
+	if !c.proves(given, clientApplication) {
+		return unknownClient("the application is unknown, or its secret is wrong or expired")
+	}
+	return nil
 }

@@ -20,14 +20,13 @@ type commandPlan struct {
 	key         fsm.CommandID // from the client's Idempotency-Key; zero without one
 	fingerprint [16]byte      // of the request, to tell another body under the same key
 	step        byte          // 0 for the first command of the request, 1 for its second
-	wish        wish
-	outcome     outcome
+	wait        waitOptions
 	decided     bool // the log has spoken on a command of this attempt
 	matched     bool // the client's condition is an If-Match
 }
 
 // plan draws, or takes over from the origin, what identifies the write.
-func (a *API) plan(c *call) error {
+func (a *API) plan(c *Call) error {
 	if c.origin != nil {
 		c.command.internal = c.origin.command
 		c.seed = &seedReader{seed: c.origin.seed}
@@ -48,7 +47,7 @@ func (a *API) plan(c *call) error {
 		return identity.Errorf(identity.CodeInvalid, "the header %s has %d bytes; at most %d are allowed", wire.HeaderIdempotencyKey, len(key), wire.MaxIdempotencyKey)
 	}
 	h := sha256.New()
-	io.WriteString(h, c.caller.id()) //nolint:errcheck // a hash never fails
+	io.WriteString(h, c.caller.ID()) //nolint:errcheck // a hash never fails
 	h.Write([]byte{0})
 	h.Write(key)
 	copy(c.command.key[:], h.Sum(nil))
@@ -67,8 +66,8 @@ func (a *API) plan(c *call) error {
 	return nil
 }
 
-// second has the call propose its second command: another id, that a retry arrives at again.
-func (c *call) second() *call {
+// NextCommand has the call propose its second command: another id, that a retry arrives at again.
+func (c *Call) NextCommand() *Call {
 	c.command.step = 1
 	return c
 }
@@ -87,25 +86,25 @@ const (
 	minWriting = 16 << 10
 )
 
-// propose commits a command of this write, under the client's Idempotency-Key where there is one. The error
+// Propose commits a command of this write, under the client's Idempotency-Key where there is one. The error
 // holds the refusal of Apply as well.
-func (a *API) propose(c *call, body fsm.Body) (fsm.Result, error) {
-	who, size := c.key(), int64(max(minWriting, len(c.ctx.PostBody())))
-	if !a.writing.take(who, size, maxWriting) {
+func (a *API) Propose(c *Call, body fsm.Body) (fsm.Result, error) {
+	who, size := c.QuotaKey(), int64(max(minWriting, len(c.ctx.PostBody())))
+	if !a.Quotas.writing.take(who, size, maxWriting) {
 		return fsm.Result{}, tooManyWrites()
 	}
-	defer a.writing.give(who, size)
-	cmd := fsm.Command{ID: c.command.commandID(), Time: a.now(), By: c.caller.id(), Body: body}
+	defer a.Quotas.writing.give(who, size)
+	cmd := fsm.Command{ID: c.command.commandID(), Time: a.Now(), By: c.caller.ID(), Body: body}
 	if c.command.key != (fsm.CommandID{}) {
 		cmd.ID, cmd.Fingerprint, cmd.ClientKey = c.command.key, c.command.fingerprint, true
 	}
-	return a.commit(c, cmd)
+	return a.Commit(c, cmd)
 }
 
-// proposeStop is propose for whatever denies handles. It leaves the client's key aside: a revocation that was
+// ProposeStop is propose for whatever denies handles. It leaves the client's key aside: a revocation that was
 // asked for is made, also where an earlier one had the same key.
-func (a *API) proposeStop(c *call, body fsm.Body) (fsm.Result, error) {
-	return a.commit(c, fsm.Command{ID: c.command.commandID(), Time: a.now(), By: c.caller.id(), Body: body})
+func (a *API) ProposeStop(c *Call, body fsm.Body) (fsm.Result, error) {
+	return a.Commit(c, fsm.Command{ID: c.command.commandID(), Time: a.Now(), By: c.caller.ID(), Body: body})
 }
 
 func tooManyWrites() error {
@@ -113,7 +112,7 @@ func tooManyWrites() error {
 		WithHint("wait for the answers of those that were sent")
 }
 
-func (a *API) commit(c *call, cmd fsm.Command) (fsm.Result, error) {
+func (a *API) Commit(c *Call, cmd fsm.Command) (fsm.Result, error) {
 	body, err := a.protectPolicies(c, cmd.Body)
 	if err != nil {
 		return fsm.Result{}, err
@@ -121,14 +120,14 @@ func (a *API) commit(c *call, cmd fsm.Command) (fsm.Result, error) {
 	cmd.Body = body
 	ctx, cancel := context.WithTimeout(context.Background(), writeDeadline)
 	defer cancel()
-	result, err := a.proposer.Propose(ctx, cmd)
+	result, err := a.Proposer.Propose(ctx, cmd)
 	if err != nil {
 		return result, err
 	}
 	c.settled = true // also where Apply refuses: a quorum holds the entry that says so
-	c.decide()
+	c.command.decided = true
 	if result.Index != 0 {
-		c.setIndex(result.Index)
+		c.SetIndex(result.Index)
 	}
 	if result.Err != nil {
 		if c.command.matched && fsm.HasChanged(result.Err) {
@@ -142,16 +141,8 @@ func (a *API) commit(c *call, cmd fsm.Command) (fsm.Result, error) {
 	return result, nil
 }
 
-// decide notes that the log has spoken. What it says of a command, it says again to whoever repeats it.
-func (c *call) decide() {
-	c.command.decided = true
-	if c.origin != nil {
-		c.ctx.SetUserValue(decidedKey, true)
-	}
-}
-
-// valueOf takes a result's value as the type that the command's documentation names.
-func valueOf[T any](result fsm.Result) (T, error) {
+// ValueOf takes a result's value as the type that the command's documentation names.
+func ValueOf[T any](result fsm.Result) (T, error) {
 	value, ok := result.Value.(T)
 	if !ok {
 		return value, fmt.Errorf("BUG: the state machine answered %T where %T belongs", result.Value, value)
@@ -159,25 +150,25 @@ func valueOf[T any](result fsm.Result) (T, error) {
 	return value, nil
 }
 
-// proposed is propose with the value's type.
-func proposed[T any](a *API, c *call, body fsm.Body) (T, fsm.Result, error) {
-	result, err := a.propose(c, body)
+// Propose is propose with the value's type.
+func Propose[T any](c *Call, body fsm.Body) (T, fsm.Result, error) {
+	result, err := c.api.Propose(c, body)
 	if err != nil {
 		var none T
 		return none, result, err
 	}
-	value, err := valueOf[T](result)
+	value, err := ValueOf[T](result)
 	return value, result, err
 }
 
-// stopped is proposeStop with the value's type.
-func stopped[T any](a *API, c *call, body fsm.Body) (T, fsm.Result, error) {
-	result, err := a.proposeStop(c, body)
+// ProposeStop is ProposeStop with the value's type.
+func ProposeStop[T any](c *Call, body fsm.Body) (T, fsm.Result, error) {
+	result, err := c.api.ProposeStop(c, body)
 	if err != nil {
 		var none T
 		return none, result, err
 	}
-	value, err := valueOf[T](result)
+	value, err := ValueOf[T](result)
 	return value, result, err
 }
 
@@ -212,36 +203,22 @@ func (s *seedReader) Read(p []byte) (int, error) {
 
 // Prefixes tell a secret's kind at a glance, to people and to scanners for leaked secrets.
 const (
-	prefixClientSecret = "dps_"
-	prefixAPIToken     = "dpt_"
+	PrefixClientSecret = "dps_"
+	PrefixAPIToken     = "dpt_"
 )
 
-// secret makes the text of a secret: 256 random bits behind its prefix.
-func (c *call) secret(prefix string) string {
+// NewSecret makes the text of a secret: 256 random bits behind its prefix.
+func (c *Call) NewSecret(prefix string) string {
 	var bits [32]byte
 	_, _ = c.seed.Read(bits[:]) // never fails
 	return prefix + base64.RawURLEncoding.EncodeToString(bits[:])
 }
 
-// newID makes an id for an object of this write.
-func (c *call) newID(prefix string) string {
+// NewID makes an id for an object of this write.
+func (c *Call) NewID(prefix string) string {
 	var entropy [10]byte
 	_, _ = c.seed.Read(entropy[:]) // never fails
 	return identity.NewID(prefix, c.now, entropy)
-}
-
-// shown returns a secret only if it is the one that was stored: the answer to a replayed create leaves it out.
-func shown(secret string, stored []byte) string {
-	if hash := identity.HashSecret(secret); string(hash[:]) != string(stored) {
-		return ""
-	}
-	return secret
-}
-
-// secretIsGone explains an answer without its secret: the request repeats an earlier one, and only hashes are kept.
-func secretIsGone(path string) string {
-	return "the secret was in the answer to the first request with this Idempotency-Key, and is not kept. " +
-		"If that answer is lost, end this one (DELETE " + path + ") and make another with a new key"
 }
 
 func addrPort(a netip.Addr) netip.AddrPort {

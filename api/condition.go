@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"strconv"
+	"strings"
 
 	"github.com/valyala/fasthttp"
 
@@ -16,14 +17,14 @@ import (
 
 const paramIfRevision = "if_revision"
 
-// queryIfRevision makes a route conditional; sinceIfRevision is for the routes that the first release had without it.
+// QueryIfRevision makes a route conditional; SinceIfRevision is for the routes that the first release had without it.
 var (
-	queryIfRevision = Param{paramIfRevision, "the revision that was read: 409 where the object has changed since. The header If-Match, with the ETag of the answer that was read, does the same, with 412", "integer"}
-	sinceIfRevision = map[string]fsm.Format{paramIfRevision: 2}
+	QueryIfRevision = Param{paramIfRevision, "the revision that was read: 409 where the object has changed since. The header If-Match, with the ETag of the answer that was read, does the same, with 412", "integer"}
+	SinceIfRevision = map[string]fsm.Format{paramIfRevision: 2}
 )
 
-// tag names the revision that an answer shows.
-func (c *call) tag(revision uint64) {
+// SetETag names the revision that an answer shows.
+func (c *Call) SetETag(revision uint64) {
 	if revision == 0 { // settings of a cluster whose upgrade is not finished
 		return
 	}
@@ -32,15 +33,15 @@ func (c *call) tag(revision uint64) {
 }
 
 // conditional reports whether a write is to be made only to a certain revision.
-func (c *call) conditional() bool {
-	return len(c.ifMatch()) > 0 || c.route.takes(paramIfRevision) && c.query(paramIfRevision) != ""
+func (c *Call) conditional() bool {
+	return len(c.ifMatch()) > 0 || c.route.takes(paramIfRevision) && c.Query(paramIfRevision) != ""
 }
 
-func (c *call) ifMatch() [][]byte { return c.ctx.Request.Header.PeekAll(fasthttp.HeaderIfMatch) }
+func (c *Call) ifMatch() [][]byte { return c.ctx.Request.Header.PeekAll(fasthttp.HeaderIfMatch) }
 
 // checkConditions refuses a write with a condition that its route does not look at: to make the change all the same would
 // be the very thing that the client wants to avoid.
-func (c *call) checkConditions() error {
+func (c *Call) checkConditions() error {
 	if len(c.ctx.Request.Header.Peek(fasthttp.HeaderIfNoneMatch)) > 0 {
 		return identity.Errorf(identity.CodeInvalid, "the header If-None-Match is for reads").
 			WithHint("a POST never replaces what is there; for a change send If-Match")
@@ -52,15 +53,15 @@ func (c *call) checkConditions() error {
 	return nil
 }
 
-// ifRevision returns the revision that the object must have for the change to be made; 0: any. Current is the one that it
+// IfRevision returns the revision that the object must have for the change to be made; 0: any. Current is the one that it
 // has in the view. Apply has the last word, also where the view disagrees already: a write that is repeated after its
 // answer was lost has changed the revision itself.
-func (c *call) ifRevision(current uint64) (uint64, error) {
+func (c *Call) IfRevision(current uint64) (uint64, error) {
 	var wanted uint64
-	if text := c.query(paramIfRevision); text != "" {
+	if text := c.Query(paramIfRevision); text != "" {
 		var err error
 		if wanted, err = strconv.ParseUint(text, 10, 64); err != nil || wanted == 0 {
-			return 0, invalidParameter(paramIfRevision, "is %.40q; it must be the revision of the object as it was read", text)
+			return 0, InvalidParameter(paramIfRevision, "is %.40q; it must be the revision of the object as it was read", text)
 		}
 		current = wanted
 	}
@@ -129,4 +130,18 @@ func readTags(text []byte) (entityTags, error) {
 		text = bytes.TrimLeft(rest, between)
 	}
 	return tags, nil
+}
+
+// NotModified answers 304 where the client has the entity already (RFC 9110 section 13.1.2).
+func (c *Call) NotModified(etag string) bool {
+	c.ctx.Response.Header.Set(fasthttp.HeaderETag, etag)
+	given := string(c.ctx.Request.Header.Peek(fasthttp.HeaderIfNoneMatch))
+	for candidate := range strings.SplitSeq(given, ",") {
+		candidate = strings.TrimSpace(candidate)
+		if candidate == "*" || strings.TrimPrefix(candidate, "W/") == etag {
+			c.ctx.Response.SetStatusCode(fasthttp.StatusNotModified)
+			return true
+		}
+	}
+	return false
 }

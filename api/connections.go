@@ -10,14 +10,14 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// acquaintance is what is known of who is at the other end of a connection.
-type acquaintance int
+// peerKind is what is known of who is at the other end of a connection.
+type peerKind int
 
 const (
-	silentPeer   acquaintance = iota // nothing has come from there
-	strangerPeer                     // the first request was nobody's
-	knownPeer                        // the first request was that of a caller who has proved to be one
-	acquaintances
+	silentPeer    peerKind = iota // nothing has come from there
+	anonymousPeer                 // the first request was nobody's
+	knownPeer                     // the first request was that of a caller who has proved to be one
+	peerKinds
 )
 
 // connections are those that are open and not hijacked. Where there are too many, those go first of whose other end the least
@@ -25,13 +25,13 @@ const (
 type connections struct {
 	mu     sync.Mutex
 	open   map[net.Conn]*connection
-	spared [acquaintances]linked.List // of net.Conn, the oldest first: not told to go since all were
-	told   linked.List                // to go; those that were busy have not noticed
-	mute   atomic.Int64               // how many are silent
+	spared [peerKinds]linked.List // of net.Conn, the oldest first: not told to go since all were
+	told   linked.List            // to go; those that were busy have not noticed
+	mute   atomic.Int64           // how many are silent
 }
 
 type connection struct {
-	of   acquaintance
+	of   peerKind
 	in   *linked.List
 	node *linked.Element
 }
@@ -67,8 +67,8 @@ func (s *connections) track(c net.Conn, state fasthttp.ConnState) {
 		k.in.Remove(k.node)
 		delete(s.open, c)
 	} else if k.of == silentPeer {
-		k.of = strangerPeer
-		s.put(c, k, &s.spared[strangerPeer])
+		k.of = anonymousPeer
+		s.put(c, k, &s.spared[anonymousPeer])
 	}
 }
 

@@ -50,7 +50,7 @@ func TestIdleConnectionsOfStrangersCloseFirst(t *testing.T) {
 	stranger := dial(request("/openapi.json", ""))
 	answered(stranger)
 	mute := dial("")
-	in := func(of acquaintance, want int) {
+	in := func(of peerKind, want int) {
 		t.Helper()
 		require.Eventually(t, func() bool {
 			server.conns.mu.Lock()
@@ -59,7 +59,7 @@ func TestIdleConnectionsOfStrangersCloseFirst(t *testing.T) {
 		}, time.Minute, time.Millisecond)
 	}
 	in(silentPeer, 1)
-	in(strangerPeer, 2)
+	in(anonymousPeer, 2)
 	in(knownPeer, 1)
 
 	for _, order := range []struct{ silent, strangers, known, told int }{{0, 2, 1, 1}, {0, 1, 1, 2}, {0, 0, 1, 3}, {0, 0, 0, 4}} {
@@ -69,7 +69,7 @@ func TestIdleConnectionsOfStrangersCloseFirst(t *testing.T) {
 		require.Equal(t, order.told, told)
 		server.conns.mu.Unlock()
 		in(silentPeer, order.silent)
-		in(strangerPeer, order.strangers)
+		in(anonymousPeer, order.strangers)
 		in(knownPeer, order.known)
 	}
 	gone := func(c net.Conn) {

@@ -225,7 +225,7 @@ func TestRateLimitIsPerCaller(t *testing.T) {
 		n.send("GET", "/api/v1/agents", nil, anonymous).refused(identity.CodeUnauthenticated)
 	}
 	n.send("GET", "/api/v1/agents", nil, token("dpt_guess")).refused(identity.CodeRateLimited)
-	n.send("POST", "/oauth2/token", nil, contentType(mediaForm)).refusedOAuth(429, "temporarily_unavailable")
+	n.send("POST", "/oauth2/token", nil, contentType(MediaForm)).refusedOAuth(429, "temporarily_unavailable")
 }
 
 func TestLimiterIsBounded(t *testing.T) {
@@ -272,7 +272,7 @@ func TestSmugglingAndGarbageAreRefused(t *testing.T) {
 func TestPanicIsA500AndTheNodeLivesOn(t *testing.T) {
 	t.Parallel()
 	n := newGroup(t, 1).nodes[0]
-	route := Route{Method: "GET", Path: "/boom", Name: "boom", Kind: KindPublic, handler: func(_ *API, c *call) error {
+	route := Route{Method: "GET", Path: "/boom", Name: "boom", Kind: KindPublic, Handler: func(c *Call) error {
 		panic(string(c.ctx.Request.Header.Peek("Authorization")))
 	}}
 	n.api.metrics.byRoute[route.pattern()] = n.api.metrics.of(&routeNotFound)
@@ -345,7 +345,7 @@ func TestEverySeriesIsThereFromBoot(t *testing.T) {
 	routes := len(n.api.routes) + 4
 	require.Equal(t, 4*routes, series["deputy_api_requests_total"])
 	require.Equal(t, routes, series["deputy_api_request_seconds"])
-	require.Equal(t, len(verdicts), series["deputy_api_refusals_total"])
+	require.Equal(t, len(Problems), series["deputy_api_refusals_total"])
 	require.Equal(t, 2, series["deputy_api_mints_total"])
 	require.Equal(t, 2, series["deputy_api_introspections_total"])
 

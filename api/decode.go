@@ -289,9 +289,9 @@ func isMeasure(t reflect.Type) bool {
 	return false
 }
 
-// mergePatch applies an RFC 7396 patch to the request form of an object and reads the outcome strictly, so that
+// MergePatch applies an RFC 7396 patch to the request form of an object and reads the outcome strictly, so that
 // a patch can't name a field which a create could not.
-func mergePatch[T any](current T, patch []byte) (T, error) {
+func MergePatch[T any](current T, patch []byte) (T, error) {
 	var merged T
 	r := &jsonReader{data: patch}
 	if r.next() == 0 {
@@ -308,10 +308,10 @@ func mergePatch[T any](current T, patch []byte) (T, error) {
 		return merged, err
 	}
 	var target any
-	if err := json.Unmarshal(encodeJSON(current), &target); err != nil {
+	if err := json.Unmarshal(EncodeJSON(current), &target); err != nil {
 		return merged, err
 	}
-	err = decode(encodeJSON(merge(target, change)), &merged)
+	err = decode(EncodeJSON(merge(target, change)), &merged)
 	return merged, err
 }
 

@@ -122,7 +122,7 @@ func (n *node) conforms(request *http.Request, a answer) {
 	}
 	input.SetBodyBytes(a.Body)
 	media, _, err := mime.ParseMediaType(a.Header.Get("Content-Type"))
-	input.Options.ExcludeResponseBody = media == mediaHTML
+	input.Options.ExcludeResponseBody = media == MediaHTML
 	if err == nil && strings.HasSuffix(media, "json") && len(a.Body) > 0 {
 		input.Options.ExcludeResponseBody = true
 		body, err := jsonschema.UnmarshalJSON(bytes.NewReader(a.Body))

@@ -18,7 +18,7 @@ func TestTokenIsBoundToTheKeyOfItsProof(t *testing.T) {
 	key := newSigner(t, "")
 	nonce := key.nonce(n, credentialsGrant, who)
 
-	a := n.send("POST", tokenPath, credentialsGrant, who, proven(key.proof(g, nonce, nil)))
+	a := n.send("POST", TokenPath, credentialsGrant, who, proven(key.proof(g, nonce, nil)))
 	minted := ok[wire.Token](a, 200)
 	require.Equal(t, "DPoP", minted.TokenType)
 	require.NotEmpty(t, a.Header.Get(wire.HeaderDPoPNonce), "a nonce for the next proof")
@@ -43,12 +43,12 @@ func TestProofIsGoodOnceAtWhicheverNode(t *testing.T) {
 	key := newSigner(t, "")
 	nonce := key.nonce(n, credentialsGrant, who)
 	proof := key.proof(g, nonce, nil)
-	ok[wire.Token](other.send("POST", tokenPath, credentialsGrant, who, proven(proof)), 200)
+	ok[wire.Token](other.send("POST", TokenPath, credentialsGrant, who, proven(proof)), 200)
 	for _, node := range g.nodes {
-		node.send("POST", tokenPath, credentialsGrant, who, proven(proof)).refusedOAuth(400, "invalid_dpop_proof")
+		node.send("POST", TokenPath, credentialsGrant, who, proven(proof)).refusedOAuth(400, "invalid_dpop_proof")
 	}
 	g.advance(10 * time.Minute)
-	n.send("POST", tokenPath, credentialsGrant, who, proven(key.proof(g, nonce, nil))).refusedOAuth(400, "use_dpop_nonce")
+	n.send("POST", TokenPath, credentialsGrant, who, proven(key.proof(g, nonce, nil))).refusedOAuth(400, "use_dpop_nonce")
 }
 
 // A load balancer or a list of addresses has clients ask for any URL that leads to the cluster.
@@ -63,8 +63,8 @@ func TestProofsAndAssertionsMayNameEachWayIn(t *testing.T) {
 	key.register(n, "/api/v1/agents/support-triage-agent")
 	nonce := key.nonce(n, credentialsGrant, who)
 	try := func(url string) (proof, assertion answer) {
-		return n.send("POST", tokenPath, credentialsGrant, who, proven(key.proof(g, nonce, claimSet{"htu": url + tokenPath}))),
-			n.send("POST", tokenPath, asserted(credentialsGrant, key.assertion(g, "support-triage-agent", claimSet{"aud": url})))
+		return n.send("POST", TokenPath, credentialsGrant, who, proven(key.proof(g, nonce, claimSet{"htu": url + TokenPath}))),
+			n.send("POST", TokenPath, asserted(credentialsGrant, key.assertion(g, "support-triage-agent", claimSet{"aud": url})))
 	}
 	proof, assertion := try("http://127.0.0.2:8401")
 	proof.refusedOAuth(400, "invalid_dpop_proof")
@@ -91,12 +91,12 @@ func TestBadProofsAreRefused(t *testing.T) {
 	for name, proof := range map[string]string{
 		"not a token":      "x",
 		"signature":        corrupt(key.proof(g, nonce, nil)),
-		"another's key":    other.sign(claimSet{"kid": nil, "typ": "dpop+jwt", "jwk": key.jwk()}, claimSet{"htm": "POST", "htu": testIssuer + tokenPath, "iat": now, "jti": jti(), "nonce": nonce}),
-		"private key":      key.sign(claimSet{"kid": nil, "typ": "dpop+jwt", "jwk": claimSet(key.jwk()).but(claimSet{"d": b64(key.private.Seed())})}, claimSet{"htm": "POST", "htu": testIssuer + tokenPath, "iat": now, "jti": jti(), "nonce": nonce}),
-		"no typ":           key.sign(claimSet{"kid": nil, "jwk": key.jwk()}, claimSet{"htm": "POST", "htu": testIssuer + tokenPath, "iat": now, "jti": jti(), "nonce": nonce}),
+		"another's key":    other.sign(claimSet{"kid": nil, "typ": "dpop+jwt", "jwk": key.jwk()}, claimSet{"htm": "POST", "htu": testIssuer + TokenPath, "iat": now, "jti": jti(), "nonce": nonce}),
+		"private key":      key.sign(claimSet{"kid": nil, "typ": "dpop+jwt", "jwk": claimSet(key.jwk()).but(claimSet{"d": b64(key.private.Seed())})}, claimSet{"htm": "POST", "htu": testIssuer + TokenPath, "iat": now, "jti": jti(), "nonce": nonce}),
+		"no typ":           key.sign(claimSet{"kid": nil, "jwk": key.jwk()}, claimSet{"htm": "POST", "htu": testIssuer + TokenPath, "iat": now, "jti": jti(), "nonce": nonce}),
 		"method":           key.proof(g, nonce, claimSet{"htm": "GET"}),
 		"target":           key.proof(g, nonce, claimSet{"htu": testIssuer + "/oauth2/introspect"}),
-		"another server":   key.proof(g, nonce, claimSet{"htu": "https://elsewhere.example" + tokenPath}),
+		"another server":   key.proof(g, nonce, claimSet{"htu": "https://elsewhere.example" + TokenPath}),
 		"old":              key.proof(g, nonce, claimSet{"iat": now - 600}),
 		"of the future":    key.proof(g, nonce, claimSet{"iat": now + 600}),
 		"no jti":           key.proof(g, nonce, claimSet{"jti": nil}),
@@ -104,11 +104,11 @@ func TestBadProofsAreRefused(t *testing.T) {
 		"client assertion": key.assertion(g, "support-triage-agent", nil),
 	} {
 		t.Run(name, func(t *testing.T) {
-			n.send("POST", tokenPath, credentialsGrant, who, proven(proof)).refusedOAuth(400, "invalid_dpop_proof")
+			n.send("POST", TokenPath, credentialsGrant, who, proven(proof)).refusedOAuth(400, "invalid_dpop_proof")
 		})
 	}
 	twice := func() option { return proven(key.proof(g, nonce, nil)) }
-	n.send("POST", tokenPath, credentialsGrant, who, twice(), twice()).refusedOAuth(400, "invalid_dpop_proof")
+	n.send("POST", TokenPath, credentialsGrant, who, twice(), twice()).refusedOAuth(400, "invalid_dpop_proof")
 }
 
 func TestSessionsAreBoundToo(t *testing.T) {
@@ -132,10 +132,10 @@ func TestStolenBoundTokenIsNotExchanged(t *testing.T) {
 	sub := basic("summary-agent", n.agentWithSecret(summaryAgent))
 	key, thief := newSigner(t, ""), newSigner(t, "")
 	nonce := key.nonce(n, credentialsGrant, who)
-	parent := ok[wire.Token](n.send("POST", tokenPath, credentialsGrant, who, proven(key.proof(g, nonce, nil))), 200).AccessToken
+	parent := ok[wire.Token](n.send("POST", TokenPath, credentialsGrant, who, proven(key.proof(g, nonce, nil))), 200).AccessToken
 	form := exchangeForm(parent, typeAccessToken, nil)
-	n.send("POST", tokenPath, form, sub).refusedOAuth(400, "invalid_dpop_proof")
-	n.send("POST", tokenPath, form, sub, proven(thief.proof(g, nonce, nil))).refusedOAuth(400, "invalid_dpop_proof")
-	hop := ok[wire.Token](n.send("POST", tokenPath, form, sub, proven(key.proof(g, nonce, nil))), 200)
+	n.send("POST", TokenPath, form, sub).refusedOAuth(400, "invalid_dpop_proof")
+	n.send("POST", TokenPath, form, sub, proven(thief.proof(g, nonce, nil))).refusedOAuth(400, "invalid_dpop_proof")
+	hop := ok[wire.Token](n.send("POST", TokenPath, form, sub, proven(key.proof(g, nonce, nil))), 200)
 	require.Equal(t, "DPoP", hop.TokenType)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strconv"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -25,6 +26,9 @@ type envelope struct {
 	patience    time.Duration // how long the client still waits for a fence; 0: it does not ask for one
 	headers     []header
 	body        []byte
+	indexed     bool // the reply carries its log index as a number; the first release does not know that form
+
+	reply reply // filled in at the leader
 }
 
 type header struct{ name, value string }
@@ -44,6 +48,7 @@ var answeredHeaders = []string{
 
 const (
 	envelopeVersion = 3
+	indexedVersion  = 4
 	// maxEnvelope bounds both directions: a body, the headers, and room for their lengths.
 	maxEnvelope = maxBody + 2*readBufferSize
 	// maxEnvelopeHeaders bounds the list of headers in either direction.
@@ -54,7 +59,7 @@ var errEnvelope = errors.New("the forwarded message is not well-formed")
 
 func (e *envelope) encode() []byte {
 	b := make([]byte, 0, len(e.body)+len(e.uri)+1024)
-	b = append(b, envelopeVersion)
+	b = append(b, versionOf(e.indexed))
 	b = appendField(b, e.method)
 	b = appendField(b, e.uri)
 	source, _ := e.source.MarshalBinary() // an Addr always marshals
@@ -71,10 +76,7 @@ func decodeEnvelope(data []byte) (*envelope, error) {
 		return nil, errEnvelope
 	}
 	r := fieldReader{rest: data}
-	if version := r.bytes(1); r.bad || version[0] != envelopeVersion {
-		return nil, errEnvelope
-	}
-	e := &envelope{method: string(r.field()), uri: string(r.field())}
+	e := &envelope{indexed: r.version(), method: string(r.field()), uri: string(r.field())}
 	if err := e.source.UnmarshalBinary(r.field()); err != nil {
 		return nil, fmt.Errorf("%w: %w", errEnvelope, err)
 	}
@@ -96,6 +98,8 @@ func decodeEnvelope(data []byte) (*envelope, error) {
 // reply is the leader's answer to an envelope. Code is the error's code, so that the origin knows what may be
 // tried again without reading the body.
 type reply struct {
+	indexed bool
+	index   uint64
 	status  int
 	decided bool // the log has spoken, not only the leader's view of it
 	code    identity.Code
@@ -105,7 +109,7 @@ type reply struct {
 
 func (p *reply) encode() []byte {
 	b := make([]byte, 0, len(p.body)+512)
-	b = append(b, envelopeVersion)
+	b = append(b, versionOf(p.indexed))
 	b = binary.AppendUvarint(b, uint64(p.status))
 	b = append(b, 0)
 	if p.decided {
@@ -113,15 +117,43 @@ func (p *reply) encode() []byte {
 	}
 	b = appendField(b, p.code)
 	b = appendHeaders(b, p.headers)
-	return appendField(b, p.body)
+	b = appendField(b, p.body)
+	if p.indexed {
+		b = binary.AppendUvarint(b, p.index)
+	}
+	return b
+}
+
+func (p *reply) header(name string) string {
+	for _, h := range p.headers {
+		if h.name == name {
+			return h.value
+		}
+	}
+	return ""
+}
+
+func versionOf(indexed bool) byte {
+	if indexed {
+		return indexedVersion
+	}
+	return envelopeVersion
+}
+
+func (r *fieldReader) version() (indexed bool) {
+	version := r.bytes(1)
+	r.bad = r.bad || version[0] != envelopeVersion && version[0] != indexedVersion
+	return !r.bad && version[0] == indexedVersion
 }
 
 func decodeReply(data []byte) (*reply, error) {
 	r := fieldReader{rest: data}
-	if version := r.bytes(1); r.bad || version[0] != envelopeVersion {
-		return nil, errEnvelope
+	p := &reply{indexed: r.version(), status: int(r.uvarint()), decided: r.uvarint() == 1, code: identity.Code(r.field()), headers: r.headers(), body: r.field()}
+	if p.indexed {
+		p.index = r.uvarint()
+	} else { // until the upgrade is finished
+		p.index, _ = strconv.ParseUint(p.header(wire.HeaderIndex), 10, 64)
 	}
-	p := &reply{status: int(r.uvarint()), decided: r.uvarint() == 1, code: identity.Code(r.field()), headers: r.headers(), body: r.field()}
 	if r.bad || len(r.rest) > 0 || p.status < 200 || p.status > 599 {
 		return nil, errEnvelope
 	}

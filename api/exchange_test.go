@@ -42,7 +42,7 @@ func newLent(t *testing.T) *lent {
 // exchange succeeds.
 func (l *lent) exchange(who option, subject, kind string, more url.Values) wire.Token {
 	l.n.t.Helper()
-	return ok[wire.Token](l.n.send("POST", tokenPath, exchangeForm(subject, kind, more), who), 200)
+	return ok[wire.Token](l.n.send("POST", TokenPath, exchangeForm(subject, kind, more), who), 200)
 }
 
 func (l *lent) claims(token string) *tokens.Claims {
@@ -68,9 +68,9 @@ func TestDelegationIsExchangedByTheAgentThatItWasLentTo(t *testing.T) {
 	l := newLent(t)
 	minted := l.exchange(l.inbox, l.delegation.ID, typeDelegation, nil)
 	require.Equal(t, "user@company.com", l.claims(minted.AccessToken).Subject)
-	l.n.send("POST", tokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.sub).refusedOAuth(400, "invalid_request")
+	l.n.send("POST", TokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.sub).refusedOAuth(400, "invalid_request")
 	ok[wire.Deleted](l.n.send("DELETE", "/api/v1/delegations/"+l.delegation.ID, nil), 200)
-	l.n.send("POST", tokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.inbox).refusedOAuth(400, "invalid_grant")
+	l.n.send("POST", TokenPath, exchangeForm(l.delegation.ID, typeDelegation, nil), l.inbox).refusedOAuth(400, "invalid_grant")
 	require.False(t, l.n.introspect("gmail", l.application, minted.AccessToken).Active)
 }
 
@@ -91,24 +91,24 @@ func TestSubAgentGetsOneMoreHopAndNeverMore(t *testing.T) {
 
 	// Neither a third agent nor the same one again.
 	third := basic("third-agent", l.n.agentWithSecret(strings.NewReplacer("summary-agent", "third-agent", `"applications": []`, `"applications": ["gmail"]`).Replace(summaryAgent)))
-	l.n.send("POST", tokenPath, exchangeForm(hop.AccessToken, typeAccessToken, nil), third).refusedOAuth(400, "invalid_grant")
-	l.n.send("POST", tokenPath, exchangeForm(parent.AccessToken, typeAccessToken, nil), l.inbox).refusedOAuth(400, "invalid_grant")
+	l.n.send("POST", TokenPath, exchangeForm(hop.AccessToken, typeAccessToken, nil), third).refusedOAuth(400, "invalid_grant")
+	l.n.send("POST", TokenPath, exchangeForm(parent.AccessToken, typeAccessToken, nil), l.inbox).refusedOAuth(400, "invalid_grant")
 	// No scope and no audience that the parent lacks.
-	l.n.send("POST", tokenPath, exchangeForm(parent.AccessToken, typeJWT, url.Values{"scope": {"zendesk.tickets.read"}}), l.sub).refusedOAuth(400, "invalid_scope")
+	l.n.send("POST", TokenPath, exchangeForm(parent.AccessToken, typeJWT, url.Values{"scope": {"zendesk.tickets.read"}}), l.sub).refusedOAuth(400, "invalid_scope")
 	l.n.applicationWithSecret(zendesk)
-	l.n.send("POST", tokenPath, exchangeForm(parent.AccessToken, typeJWT, url.Values{"audience": {"zendesk"}}), l.sub).refusedOAuth(400, "invalid_target")
-	l.n.send("POST", tokenPath, exchangeForm(parent.AccessToken, typeJWT, url.Values{"resource": {"gmail"}}), l.sub).refusedOAuth(400, "invalid_target")
+	l.n.send("POST", TokenPath, exchangeForm(parent.AccessToken, typeJWT, url.Values{"audience": {"zendesk"}}), l.sub).refusedOAuth(400, "invalid_target")
+	l.n.send("POST", TokenPath, exchangeForm(parent.AccessToken, typeJWT, url.Values{"resource": {"gmail"}}), l.sub).refusedOAuth(400, "invalid_target")
 
 	// What ends the parent ends the hop.
 	ok[wire.Revocation](l.n.send("DELETE", "/api/v1/sessions/"+parent.SessionID, nil), 200)
 	require.False(t, l.g.nodes[1].introspect("gmail", l.application, hop.AccessToken).Active)
-	l.n.send("POST", tokenPath, exchangeForm(parent.AccessToken, typeAccessToken, nil), l.sub).refusedOAuth(400, "invalid_request")
+	l.n.send("POST", TokenPath, exchangeForm(parent.AccessToken, typeAccessToken, nil), l.sub).refusedOAuth(400, "invalid_request")
 }
 
 func TestActorTokenMustBeTheClientsOwn(t *testing.T) {
 	l := newLent(t)
 	parent := l.exchange(l.inbox, l.delegation.ID, typeDelegation, nil).AccessToken
-	own := ok[wire.Token](l.n.send("POST", tokenPath, url.Values{"grant_type": {"client_credentials"}, "scope": {"gmail.read"}}, l.sub), 200).AccessToken
+	own := ok[wire.Token](l.n.send("POST", TokenPath, url.Values{"grant_type": {"client_credentials"}, "scope": {"gmail.read"}}, l.sub), 200).AccessToken
 	l.exchange(l.sub, parent, typeAccessToken, url.Values{"actor_token": {own}, "actor_token_type": {typeAccessToken}})
 	for name, form := range map[string]url.Values{
 		"another agent's":    {"actor_token": {parent}, "actor_token_type": {typeAccessToken}},
@@ -118,7 +118,7 @@ func TestActorTokenMustBeTheClientsOwn(t *testing.T) {
 		"another type":       {"actor_token": {own}, "actor_token_type": {typeIDToken}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l.n.send("POST", tokenPath, exchangeForm(parent, typeAccessToken, form), l.sub).refusedOAuth(400, "invalid_request")
+			l.n.send("POST", TokenPath, exchangeForm(parent, typeAccessToken, form), l.sub).refusedOAuth(400, "invalid_request")
 		})
 	}
 }
@@ -157,7 +157,7 @@ func TestBadSubjectTokensAreRefused(t *testing.T) {
 		"a refresh token wanted":   {good(nil), typeIDToken, url.Values{"requested_token_type": {"urn:ietf:params:oauth:token-type:refresh_token"}}, "invalid_request"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			description := l.n.send("POST", tokenPath, exchangeForm(c.token, c.kind, c.more), l.inbox).refusedOAuth(400, c.error)
+			description := l.n.send("POST", TokenPath, exchangeForm(c.token, c.kind, c.more), l.inbox).refusedOAuth(400, c.error)
 			require.NotContains(t, description, "eyJ")
 		})
 	}
@@ -201,7 +201,7 @@ func TestTrustIsGivenAndTakenByAdmins(t *testing.T) {
 
 	session := l.exchange(l.inbox, l.issuer.idToken(l.g, "user@company.com", nil), typeIDToken, nil)
 	ok[wire.Deleted](l.g.nodes[1].send("DELETE", issuersPath+"/"+list[0].ID, nil), 200)
-	l.n.send("POST", tokenPath, exchangeForm(l.issuer.idToken(l.g, "user@company.com", nil), typeIDToken, nil), l.inbox).refusedOAuth(400, "invalid_request")
+	l.n.send("POST", TokenPath, exchangeForm(l.issuer.idToken(l.g, "user@company.com", nil), typeIDToken, nil), l.inbox).refusedOAuth(400, "invalid_request")
 	require.True(t, l.n.introspect("gmail", l.application, session.AccessToken).Active, "what the issuer has begun goes on")
 	l.n.send("GET", issuersPath+"/"+list[0].ID, nil).refused(identity.CodeNotFound)
 	l.n.send("DELETE", issuersPath+"/"+list[0].ID, nil).refused(identity.CodeNotFound)
@@ -230,7 +230,7 @@ func TestUsersSeeAndWithdrawTheirOwnDelegationsOnly(t *testing.T) {
 	require.Contains(t, withdrawn.Handles, identity.DelegationHandle(l.delegation.ID))
 	require.False(t, l.n.introspect("gmail", l.application, session.AccessToken).Active)
 	// Consent that was withdrawn is not given again by a runtime.
-	l.n.send("POST", tokenPath, exchangeForm(l.issuer.idToken(l.g, "user@company.com", nil), typeIDToken, nil), l.inbox).refusedOAuth(400, "invalid_grant")
+	l.n.send("POST", TokenPath, exchangeForm(l.issuer.idToken(l.g, "user@company.com", nil), typeIDToken, nil), l.inbox).refusedOAuth(400, "invalid_grant")
 	require.Empty(t, ok[[]wire.Delegation](l.n.send("GET", myDelegationsPath+"?active=true", nil, me), 200))
 }
 

@@ -22,15 +22,15 @@ func (a *API) serveHeaders(route *Route) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		c := a.calls.get()
 		c.api, c.ctx, c.route = a, ctx, route
-		a.look(c)
+		a.ReadState(c)
 		c.setID(c.now)
 		ctx.SetStatusCode(fasthttp.StatusContinue)
-		a.guarded(c, func(a *API, c *call) error {
-			refusal := a.vouch(c, a.judgeHeaders(c))
+		a.guarded(c, func(c *Call) error {
+			refusal := a.holdToLease(c, a.checkHeaders(c))
 			if refusal == nil {
 				return nil
 			}
-			return a.account(c, refusal)
+			return a.recordOutcome(c, refusal)
 		})
 		if status := ctx.Response.StatusCode(); status != fasthttp.StatusContinue {
 			a.metrics.of(route).served(status, 0)
@@ -39,8 +39,8 @@ func (a *API) serveHeaders(route *Route) fasthttp.RequestHandler {
 	}
 }
 
-// judgeHeaders refuses what no body could make good. It uses nothing up, as all is looked at again when the body is there.
-func (a *API) judgeHeaders(c *call) error {
+// checkHeaders refuses what no body could make good. It uses nothing up, as all is looked at again when the body is there.
+func (a *API) checkHeaders(c *Call) error {
 	c.source = a.sourceOf(c.ctx)
 	if err := checkFraming(&c.ctx.Request); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (a *API) judgeHeaders(c *call) error {
 		return tooLarge(maxBody)
 	}
 	if c.route.Request != nil {
-		if err := c.wantMedia(c.route.medias()...); err != nil {
+		if err := c.WantMedia(c.route.medias()...); err != nil {
 			return err
 		}
 	}
@@ -62,7 +62,7 @@ func (a *API) judgeHeaders(c *call) error {
 	}
 	refusal := c.identifyToken()
 	if refusal == nil {
-		refusal = c.mayCall()
+		refusal = c.MayCall()
 	}
 	if refusal == nil || len(c.ctx.Request.Header.Peek(wire.HeaderIndex)) > 0 { // a newer state may know the token
 		return nil

@@ -149,7 +149,7 @@ func TestFenceGoesOnAtTheNextLeader(t *testing.T) {
 			g, _, _ := newInbox(t, 3)
 			g.nodes[0].cluster.onFence = func(context.Context, *node) (Fence, error) {
 				g.lead(1)
-				return Fence{}, errNoLeader()
+				return Fence{}, ErrNoLeader()
 			}
 			const path = "/api/v1/agents/inbox-assistant/revoke?wait=fenced"
 			k := ok[wire.Kill](g.nodes[number].send("POST", path, nil), 200)
@@ -169,7 +169,7 @@ func TestWhatIsCommittedStaysSoWhereNobodyCanFenceIt(t *testing.T) {
 			g, _, _ := newInbox(t, 2)
 			g.nodes[0].cluster.onFence = func(context.Context, *node) (Fence, error) {
 				g.lead(-1)
-				return Fence{}, errNoLeader()
+				return Fence{}, ErrNoLeader()
 			}
 			a := g.nodes[number].send("DELETE", "/api/v1/agents/inbox-assistant?wait=fenced&timeout_seconds=1", nil)
 			d := ok[wire.Deleted](a, 200)
@@ -190,7 +190,7 @@ func TestDeletionThatIsGoneAtTheNextLeaderIsCommittedAllTheSame(t *testing.T) {
 	n := g.nodes[0]
 	n.cluster.onFence = func(context.Context, *node) (Fence, error) {
 		g.lead(1)
-		return Fence{}, errNoLeader()
+		return Fence{}, ErrNoLeader()
 	}
 	lent := ok[wire.Delegation](n.send("POST", "/api/v1/delegations?ensure_principal=true", `{"principal_id":"a@x","agent_id":"inbox-assistant","scopes":["gmail.read"],"duration_seconds":3600}`), 201)
 	for _, path := range []string{"/api/v1/delegations/" + lent.ID, "/api/v1/principals/a@x", "/api/v1/agents/inbox-assistant", "/api/v1/applications/gmail"} {

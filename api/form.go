@@ -10,24 +10,24 @@ import (
 
 // Names of form parameters.
 const (
-	formGrantType     = "grant_type"
-	formScope         = "scope"
-	formAudience      = "audience"
-	formResource      = "resource"
-	formTriggerReason = "trigger_reason"
-	formMaxDuration   = "max_duration_seconds"
+	FormGrantType     = "grant_type"
+	FormScope         = "scope"
+	FormAudience      = "audience"
+	FormResource      = "resource"
+	FormTriggerReason = "trigger_reason"
+	FormMaxDuration   = "max_duration_seconds"
 	formClientID      = "client_id"
 	formClientSecret  = "client_secret"
-	formTool          = "tool"
-	formToken         = "token"
+	FormTool          = "tool"
+	FormToken         = "token"
 	formAssertion     = "client_assertion"
 	formAssertionType = "client_assertion_type"
-	formSubjectToken  = "subject_token"
-	formSubjectType   = "subject_token_type"
-	formActorToken    = "actor_token"
-	formActorType     = "actor_token_type"
-	formRequestedType = "requested_token_type"
-	formNonce         = "nonce"
+	FormSubjectToken  = "subject_token"
+	FormSubjectType   = "subject_token_type"
+	FormActorToken    = "actor_token"
+	FormActorType     = "actor_token_type"
+	FormRequestedType = "requested_token_type"
+	FormNonce         = "nonce"
 )
 
 // maxFormFields bounds a form: the check for repeats compares each field with the ones before it.
@@ -36,32 +36,32 @@ const maxFormFields = 96
 // form holds the fields of an application/x-www-form-urlencoded body (URL standard, section 5.1) in their order. They
 // lie in the body where nothing in them is escaped, as nothing in a token is, and in text where something is.
 type form struct {
-	fields []formField
+	Fields []formField
 	text   []byte // unescaped
 }
 
-type formField struct{ name, value []byte }
+type formField struct{ Name, Value []byte }
 
-// parse takes over a body, which is not changed and has to outlive the form. A parameter without a value is as good as none
+// Parse takes over a body, which is not changed and has to outlive the form. A parameter without a value is as good as none
 // (RFC 6749 section 3.2), and so is not kept.
-func (f *form) parse(body []byte) error {
+func (f *form) Parse(body []byte) error {
 	for len(body) > 0 {
 		var field []byte
-		field, body = cutAt(body, '&')
-		name, value := cutAt(field, '=')
+		field, body = CutAt(body, '&')
+		name, value := CutAt(field, '=')
 		if len(value) == 0 {
 			continue
 		}
-		if len(f.fields) == maxFormFields {
+		if len(f.Fields) == maxFormFields {
 			return identity.Errorf(identity.CodeInvalid, "the form has more than %d fields", maxFormFields)
 		}
-		f.fields = append(f.fields, formField{f.plain(name), f.plain(value)})
+		f.Fields = append(f.Fields, formField{f.plain(name), f.plain(value)})
 	}
 	return nil
 }
 
-// cutAt is bytes.Cut for one byte.
-func cutAt(b []byte, separator byte) (before, after []byte) {
+// CutAt is bytes.Cut for one byte.
+func CutAt(b []byte, separator byte) (before, after []byte) {
 	if i := bytes.IndexByte(b, separator); i >= 0 {
 		return b[:i], b[i+1:]
 	}
@@ -104,30 +104,30 @@ func appendUnescaped(dst, b []byte) (_ []byte, exact bool) {
 	return dst, exact
 }
 
-// value of the first field of that name; empty where there is none.
-func (f *form) value(name string) []byte {
-	for i := range f.fields {
-		if string(f.fields[i].name) == name {
-			return f.fields[i].value
+// Value of the first field of that name; empty where there is none.
+func (f *form) Value(name string) []byte {
+	for i := range f.Fields {
+		if string(f.Fields[i].Name) == name {
+			return f.Fields[i].Value
 		}
 	}
 	return nil
 }
 
-func (f *form) has(name string) bool {
-	for i := range f.fields {
-		if string(f.fields[i].name) == name {
+func (f *form) Has(name string) bool {
+	for i := range f.Fields {
+		if string(f.Fields[i].Name) == name {
 			return true
 		}
 	}
 	return false
 }
 
-// all are the names and values in their order.
-func (f *form) all() iter.Seq2[string, []byte] {
+// All are the names and values in their order.
+func (f *form) All() iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
-		for i := range f.fields {
-			if !yield(textOf(f.fields[i].name), f.fields[i].value) {
+		for i := range f.Fields {
+			if !yield(TextOf(f.Fields[i].Name), f.Fields[i].Value) {
 				return
 			}
 		}
@@ -136,31 +136,31 @@ func (f *form) all() iter.Seq2[string, []byte] {
 
 // reset keeps the room of a form of usual size, and nothing of what stood in it.
 func (f *form) reset() {
-	clear(f.fields)
+	clear(f.Fields)
 	clear(f.text)
-	f.fields, f.text = f.fields[:0], f.text[:0]
+	f.Fields, f.text = f.Fields[:0], f.text[:0]
 	if cap(f.text) > maxKeptBuffer {
 		f.text = nil
 	}
 }
 
-// readForm holds the request to a form in which no parameter comes twice (RFC 6749 section 3.2). Only resource
+// ReadForm holds the request to a form in which no parameter comes twice (RFC 6749 section 3.2). Only resource
 // (RFC 8707 section 2) and audience (RFC 8693 section 2.1) may.
-func (c *call) readForm() error {
-	if err := c.wantMedia(mediaForm); err != nil {
+func (c *Call) ReadForm() error {
+	if err := c.WantMedia(MediaForm); err != nil {
 		return err
 	}
-	if err := c.form.parse(c.ctx.PostBody()); err != nil {
+	if err := c.form.Parse(c.ctx.PostBody()); err != nil {
 		return err
 	}
-	fields := c.form.fields
+	fields := c.form.Fields
 	for i := range fields {
-		name := fields[i].name
-		if string(name) == formResource || string(name) == formAudience {
+		name := fields[i].Name
+		if string(name) == FormResource || string(name) == FormAudience {
 			continue
 		}
 		for j := range i {
-			if bytes.Equal(fields[j].name, name) {
+			if bytes.Equal(fields[j].Name, name) {
 				return identity.Errorf(identity.CodeInvalid, "the parameter %.64q is there more than once", name)
 			}
 		}
@@ -168,16 +168,16 @@ func (c *call) readForm() error {
 	return nil
 }
 
-// formText copies a form parameter.
-func (c *call) formText(name string) string { return string(c.form.value(name)) }
+// FormText copies a form parameter.
+func (c *Call) FormText(name string) string { return string(c.form.Value(name)) }
 
-// formSeconds reads a whole number of seconds; absent is 0.
-func (c *call) formSeconds(name string) (int64, error) {
-	text := c.form.value(name)
+// FormSeconds reads a whole number of seconds; absent is 0.
+func (c *Call) FormSeconds(name string) (int64, error) {
+	text := c.form.Value(name)
 	if len(text) == 0 {
 		return 0, nil
 	}
-	n, err := strconv.ParseInt(textOf(text), 10, 64)
+	n, err := strconv.ParseInt(TextOf(text), 10, 64)
 	if err != nil || n <= 0 {
 		return 0, identity.Errorf(identity.CodeInvalid, "the parameter %s is %.20q; it must be a positive whole number", name, text)
 	}

@@ -17,7 +17,7 @@ func TestFormIsReadAsFasthttpReadsIt(t *testing.T) {
 		body := []byte(strings.Join(pieces.Draw(t, "pieces"), ""))
 		before := string(body)
 		var f form
-		require.NoError(t, f.parse(body))
+		require.NoError(t, f.Parse(body))
 		var expected fasthttp.Args
 		expected.ParseBytes([]byte(before))
 		// A value that is empty is as good as none. A name that is empty is of no use to anybody; fasthttp leaves out some of them.
@@ -27,7 +27,7 @@ func TestFormIsReadAsFasthttpReadsIt(t *testing.T) {
 				want = append(want, [2]string{string(name), string(value)})
 			}
 		}
-		for name, value := range f.all() {
+		for name, value := range f.All() {
 			if name != "" {
 				got = append(got, [2]string{name, string(value)})
 			}
@@ -42,11 +42,11 @@ func TestFormTakesWhatOthersEncode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.String().Draw(t, "text")
 		var f form
-		require.NoError(t, f.parse([]byte(url.Values{"grant_type": {"x"}, "a": {text}, "z": {"y"}}.Encode())))
-		require.Equal(t, text != "", f.has("a"))
-		require.Equal(t, text, string(f.value("a")))
-		require.Equal(t, "y", string(f.value("z")))
-		require.False(t, f.has("b"))
+		require.NoError(t, f.Parse([]byte(url.Values{"grant_type": {"x"}, "a": {text}, "z": {"y"}}.Encode())))
+		require.Equal(t, text != "", f.Has("a"))
+		require.Equal(t, text, string(f.Value("a")))
+		require.Equal(t, "y", string(f.Value("z")))
+		require.False(t, f.Has("b"))
 	})
 }
 
@@ -56,7 +56,7 @@ func TestFormIsBounded(t *testing.T) {
 		body = append(body, "a=b&"...)
 	}
 	var f form
-	require.NoError(t, f.parse(body))
+	require.NoError(t, f.Parse(body))
 	f.reset()
-	require.ErrorContains(t, f.parse(append(body, "c=d"...)), "more than 96 fields")
+	require.ErrorContains(t, f.Parse(append(body, "c=d"...)), "more than 96 fields")
 }

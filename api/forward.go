@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
+	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -34,16 +34,11 @@ const (
 	longestPause = 200 * time.Millisecond
 )
 
-// write runs a replicated write that ends nothing: here where this node leads, else at the leader.
-func (a *API) write(c *call, handler func(*API, *call) error) error {
-	return a.writeStop(c, &stop{}, handler)
-}
-
 // attempts has a write made. While there is no leader it tries again, with the same command id, so that a write
 // whose first outcome is unknown is made only once. One that is committed, but whose leader was lost before the
 // fence was through, goes to the next leader to be fenced there; until the client's time is up.
-func (a *API) attempts(c *call, handler func(*API, *call) error) error {
-	var committed *fasthttp.Response // to fall back on
+func (a *API) attempts(c *Call, handler func(*Call) error) error {
+	var committed *outcome // to fall back on
 	begun := false
 	deadline := time.Now().Add(electionWait)
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
@@ -53,11 +48,10 @@ func (a *API) attempts(c *call, handler func(*API, *call) error) error {
 			err = c.doubt(err)
 		}
 		switch {
-		case err == nil && c.command.outcome.lapsed:
-			committed = new(fasthttp.Response)
-			c.ctx.Response.CopyTo(committed)
-			deadline = c.command.wish.until
-		case err == nil && (committed == nil || c.ctx.Response.StatusCode() < 300):
+		case err == nil && c.outcome.fence == fenceInterrupted:
+			committed = new(c.outcome)
+			deadline = c.command.wait.until
+		case err == nil && (committed == nil || c.outcome.succeeded()):
 			return nil
 		case err == nil, !c.route.worthRepeating(err): // refused now, such as what the first attempt has deleted
 			return c.fallBack(committed, err)
@@ -70,33 +64,33 @@ func (a *API) attempts(c *call, handler func(*API, *call) error) error {
 }
 
 // fallBack answers with what was committed, if anything was.
-func (c *call) fallBack(committed *fasthttp.Response, err error) error {
+func (c *Call) fallBack(committed *outcome, err error) error {
 	if committed != nil {
-		committed.CopyTo(&c.ctx.Response)
+		c.outcome = *committed
 		return nil
 	}
 	return err
 }
 
-func (a *API) attempt(c *call, handler func(*API, *call) error) error {
-	c.command.outcome, c.command.decided = outcome{}, false
-	if a.proposer.IsLeader() {
+func (a *API) attempt(c *Call, handler func(*Call) error) error {
+	c.outcome, c.command.decided = outcome{index: c.outcome.index}, false
+	if a.Proposer.IsLeader() {
 		return a.writeHere(c, handler)
 	}
 	return a.forward(c)
 }
 
 // begins reports whether an attempt that ended so may have done something, or may do it yet.
-func (c *call) begins(err error) bool {
+func (c *Call) begins(err error) bool {
 	code := identity.CodeOf(err)
 	return code == identity.CodeOutcomeUnknown || code == identity.CodeNoLeader && c.command.decided
 }
 
 // doubt keeps an answer from saying that nothing was done, where an earlier attempt may have done it: the next
 // leader's "not found" may be the first one's deletion. Only the log knows, which remembers the command.
-func (c *call) doubt(err error) error {
+func (c *Call) doubt(err error) error {
 	code := identity.CodeOf(err)
-	if c.command.decided && code != identity.CodeNoLeader || err == nil && c.ctx.Response.StatusCode() < 300 {
+	if c.command.decided && code != identity.CodeNoLeader || err == nil && c.outcome.succeeded() {
 		return err
 	}
 	return identity.Errorf(identity.CodeOutcomeUnknown, "leadership changed while the write was under way; it may or may not have been made").
@@ -104,24 +98,24 @@ func (c *call) doubt(err error) error {
 }
 
 // writeHere runs the write at this node, which leads.
-func (a *API) writeHere(c *call, handler func(*API, *call) error) error {
+func (a *API) writeHere(c *Call, handler func(*Call) error) error {
 	c.seed.rewind()
 	c.command.step = 0
 	if a.FSM.View() != c.view {
 		// The caller was looked up before it was sure that this node leads, and so has applied whatever was
 		// acknowledged: perhaps the deletion of the very credential.
-		a.look(c)
-		if err := c.identifyAgain(); err != nil {
+		a.ReadState(c)
+		if err := c.IdentifyAgain(); err != nil {
 			return err
 		}
-		if err := c.mayCall(); err != nil {
+		if err := c.MayCall(); err != nil {
 			return err
 		}
 	}
-	return a.lead(c, handler)
+	return a.runAtLeader(c, handler)
 }
 
-func errNoLeader() error {
+func ErrNoLeader() error {
 	return identity.Errorf(identity.CodeNoLeader, "no leader could be reached; an election may be under way").
 		WithHint("try again in a second")
 }
@@ -134,10 +128,11 @@ func (r *Route) worthRepeating(err error) bool {
 }
 
 // envelope packs the client's request for the leader.
-func (c *call) envelope() *envelope {
+func (c *Call) envelope() *envelope {
 	e := &envelope{
 		method: string(c.ctx.Method()), uri: string(c.ctx.Request.Header.RequestURI()), source: c.source,
-		command: c.command.internal, seed: c.seed.seed, patience: c.command.wish.patience(), body: c.ctx.PostBody(),
+		command: c.command.internal, seed: c.seed.seed, patience: c.command.wait.patience(), body: c.ctx.PostBody(),
+		indexed: c.view.Format() >= 2,
 	}
 	for _, name := range forwardedHeaders {
 		value := string(c.ctx.Request.Header.Peek(name))
@@ -147,7 +142,7 @@ func (c *call) envelope() *envelope {
 		case fasthttp.HeaderIfMatch:
 			value = string(bytes.Join(c.ifMatch(), []byte{','}))
 		case fasthttp.HeaderAuthorization:
-			if scheme, _ := authorization(c.ctx); scheme == nil {
+			if scheme, _ := Authorization(c.ctx); scheme == nil {
 				value = ""
 			}
 		}
@@ -160,23 +155,23 @@ func (c *call) envelope() *envelope {
 
 // forward has the leader answer, and waits until this node has applied what it did: the client reads its
 // own write here.
-func (a *API) forward(c *call) error {
-	if c.route.stops == nil && c.account.kind != audit.KindRevoke {
-		who := c.key()
-		if !a.forwarding.enter(who, maxForwarded) {
+func (a *API) forward(c *Call) error {
+	if c.route.Stops == nil && c.Audit.Kind != audit.KindRevoke {
+		who := c.QuotaKey()
+		if !a.Quotas.forwarding.Enter(who, maxForwarded) {
 			return tooManyWrites()
 		}
-		defer a.forwarding.leave(who)
+		defer a.Quotas.forwarding.Leave(who)
 	}
 	e := c.envelope()
 	deadline := writeDeadline
 	if c.route.Slow {
-		deadline = membershipDeadline + fenceGrace
+		deadline = MembershipDeadline + fenceGrace
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), max(deadline, e.patience+fenceGrace))
 	defer cancel()
 	a.metrics.forwarded[forwardSent].Inc()
-	answered, err := a.proposer.Forward(ctx, e.encode())
+	answered, err := a.Proposer.Forward(ctx, e.encode())
 	if err != nil {
 		return err
 	}
@@ -188,27 +183,29 @@ func (a *API) forward(c *call) error {
 	c.command.decided = reply.decided
 	switch {
 	case made && reply.code == identity.CodeNoLeader:
-		c.command.outcome.lapsed = true
+		c.outcome.fence = fenceInterrupted
 	case reply.code == identity.CodeNoLeader || reply.code == identity.CodeOutcomeUnknown:
 		return identity.Errorf(reply.code, "leadership changed while the write was under way").
 			WithHint("read the object, or repeat the request with the same Idempotency-Key")
 	}
-	c.settled, c.account.code = true, reply.code
-	c.ctx.Response.SetStatusCode(reply.status)
-	for _, h := range reply.headers {
-		c.ctx.Response.Header.Set(h.name, h.value)
+	c.settled = true
+	o := &c.outcome
+	o.index, o.status, o.relayed = reply.index, reply.status, reply
+	if reply.status == fasthttp.StatusCreated {
+		o.created = strings.TrimPrefix(reply.header(fasthttp.HeaderLocation), c.mount())
 	}
-	c.ctx.Response.SetBodyRaw(reply.body)
-	if reply.code != "" && !made {
-		a.metrics.refused(reply.code)
+	if code := o.refusal(); code != "" {
+		a.metrics.refused(code)
 	}
-	if index, err := strconv.ParseUint(string(c.ctx.Response.Header.Peek(wire.HeaderIndex)), 10, 64); err == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), catchUpWait)
-		defer cancel()
-		// The write is made in any case. A client that needs it here says so with X-Deputy-Index.
-		_ = a.FSM.WaitApplied(ctx, index)
-	}
+	a.catchUp(o.index)
 	return nil
+}
+
+// catchUp waits briefly until this node has applied a write. A client that must read it here sends X-Deputy-Index.
+func (a *API) catchUp(index uint64) {
+	ctx, cancel := context.WithTimeout(context.Background(), catchUpWait)
+	defer cancel()
+	_ = a.FSM.WaitApplied(ctx, index)
 }
 
 // ServeForwarded answers, at the leader, a write that another node forwarded. The client is authenticated
@@ -230,11 +227,8 @@ func (a *API) ServeForwarded(ctx context.Context, request []byte) ([]byte, error
 	inner.SetUserValue(forwardedKey, e)
 	a.router.Handler(inner)
 	response := &inner.Response
-	p := reply{status: response.StatusCode(), body: response.Body()}
-	if code, ok := inner.UserValue(failureKey).(identity.Code); ok {
-		p.code = code
-	}
-	p.decided, _ = inner.UserValue(decidedKey).(bool)
+	p := &e.reply
+	p.indexed, p.status, p.body = e.indexed, response.StatusCode(), response.Body()
 	for _, name := range answeredHeaders {
 		if value := response.Header.Peek(name); len(value) > 0 {
 			p.headers = append(p.headers, header{name, string(value)})
@@ -243,11 +237,14 @@ func (a *API) ServeForwarded(ctx context.Context, request []byte) ([]byte, error
 	return p.encode(), nil
 }
 
-// What a forwarded request leaves for ServeForwarded: the code of its failure, and whether the log has spoken.
-const (
-	failureKey = "deputy-failure"
-	decidedKey = "deputy-decided"
-)
+// leaveReply hands the typed part of the result to ServeForwarded.
+func (c *Call) leaveReply() {
+	p := &c.origin.reply
+	p.index, p.decided = c.outcome.index, c.command.decided
+	if c.outcome.fence == fenceInterrupted && p.code == "" {
+		p.code = identity.CodeNoLeader
+	}
+}
 
 // request makes a request of what an envelope holds.
 func (e *envelope) request() *fasthttp.RequestCtx {
@@ -263,3 +260,7 @@ func (e *envelope) request() *fasthttp.RequestCtx {
 	ctx.Init(&r, net.TCPAddrFromAddrPort(addrPort(e.source)), nil)
 	return &ctx
 }
+
+// MembershipDeadline bounds a change of members: several log entries, the wait for the node's own, and that for the
+// end of a removed node's lease. It is less than a call between nodes may take.
+const MembershipDeadline = 50 * time.Second

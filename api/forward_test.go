@@ -278,7 +278,7 @@ func TestForwardedRequestIsNotForwardedAgain(t *testing.T) {
 	g := newGroup(t, 2)
 	e := envelope{
 		method: "POST", uri: "/api/v1/agents", body: []byte(articleAgent), source: netip.MustParseAddr("192.0.2.7"),
-		headers: []header{{"Authorization", "SSWS " + g.nodes[1].root}, {"Content-Type", contentTypeJSON}},
+		headers: []header{{"Authorization", "SSWS " + g.nodes[1].root}, {"Content-Type", ContentTypeJSON}},
 	}
 	answered, err := g.nodes[1].api.ServeForwarded(t.Context(), e.encode())
 	require.NoError(t, err)

@@ -16,60 +16,60 @@ const (
 	// maxAhead is how far ahead of this node such an index may be for waiting to make sense: far more than a
 	// cluster writes in readWait, and than an honest client can have seen.
 	maxAhead = 1_000_000
-	// maxWaiters bounds the requests that wait at a time. Each holds a goroutine and its buffers.
-	maxWaiters = 1024
-	// maxStrangers is how many of them may be of callers that this node does not know, or not yet.
-	maxStrangers = maxWaiters / 4
+	// MaxWaiters bounds the requests that wait at a time. Each holds a goroutine and its buffers.
+	MaxWaiters = 1024
+	// maxAnonymousWaiters is how many of them may be of callers that this node does not know, or not yet.
+	maxAnonymousWaiters = MaxWaiters / 4
 )
 
-// look notes the lease, and then takes the time and the state that the request is answered from. The order is
+// ReadState notes the lease, and then takes the time and the state that the request is answered from. The order is
 // what makes the lease prove something of them.
-func (a *API) look(c *call) {
+func (a *API) ReadState(c *Call) {
 	c.lease = a.Freshness.Lease()
-	c.now = a.now()
+	c.now = a.Now()
 	c.view = a.FSM.View()
 }
 
-// fresh holds the call to the lease that it noted. Without that lease neither yes nor no may be said, so it is
+// RequireLease holds the call to the lease that it noted. Without that lease neither yes nor no may be said, so it is
 // asked as the last thing.
-func (a *API) fresh(c *call) error { return a.Freshness.Fresh(c.lease) }
+func (a *API) RequireLease(c *Call) error { return a.Freshness.Fresh(c.lease) }
 
-// vouch holds what run made of the request to the lease. A refusal that was decided from the state of a node
+// holdToLease holds what run made of the request to the lease. A refusal that was decided from the state of a node
 // that can't vouch for it is none: a client would take "unknown" or "forbidden" as final, where another node
 // knows better. An answer of a node that can't vouch for it goes out with a mark; those that may not go out at
 // all, the handlers keep back themselves.
-func (a *API) vouch(c *call, refusal error) error {
+func (a *API) holdToLease(c *Call, refusal error) error {
 	if !c.consulted || c.settled {
 		return refusal
 	}
-	if c.tellsState(refusal) && len(c.ctx.Response.Header.PeekBytes(headerIndex)) == 0 {
-		c.setIndex(c.view.Index())
+	if c.revealsState(refusal) && c.outcome.index == 0 {
+		c.SetIndex(c.view.Index())
 	}
 	if refusal == nil {
-		if (c.route.Kind == KindRead || c.route.Kind == KindWrite) && a.fresh(c) != nil {
+		if (c.route.Kind == KindRead || c.route.Kind == KindWrite) && a.RequireLease(c) != nil {
 			c.ctx.Response.Header.Set(wire.HeaderFresh, "false")
 		}
 		return nil
 	}
-	if !restsOnState(asError(refusal).Code) {
+	if !restsOnState(AsError(refusal).Code) {
 		return refusal
 	}
-	if lapsed := a.fresh(c); lapsed != nil {
+	if lapsed := a.RequireLease(c); lapsed != nil {
 		return lapsed
 	}
 	return refusal
 }
 
-// tellsState reports whether the answer is one by which the client learns of the state: what was read, or why a write
+// revealsState reports whether the answer is one by which the client learns of the state: what was read, or why a write
 // was not made. Whoever hands its index on to the next request never goes back behind it, be it yes or no.
-func (c *call) tellsState(refusal error) bool {
-	if c.caller.id() == "" {
+func (c *Call) revealsState(refusal error) bool {
+	if c.caller.ID() == "" {
 		return false
 	}
 	if refusal == nil {
 		return c.route.Kind == KindRead
 	}
-	return (c.route.Kind == KindRead || c.route.Kind == KindWrite) && restsOnState(asError(refusal).Code)
+	return (c.route.Kind == KindRead || c.route.Kind == KindWrite) && restsOnState(AsError(refusal).Code)
 }
 
 // restsOnState reports whether a refusal with the code may come out otherwise at a node that knows more. What
@@ -86,9 +86,9 @@ func restsOnState(code identity.Code) bool {
 	return true
 }
 
-// reach has the call's view be as new as the index that the client has seen, if it names one. Moved says that
+// reachIndex has the call's view be as new as the index that the client has seen, if it names one. Moved says that
 // the view is another one than before. Only who showed a credential waits; everybody else hears at once.
-func (a *API) reach(c *call) (moved bool, err error) {
+func (a *API) reachIndex(c *Call) (moved bool, err error) {
 	asked := c.ctx.Request.Header.PeekCanonical(headerIndex)
 	if len(asked) == 0 {
 		return false, nil
@@ -104,26 +104,26 @@ func (a *API) reach(c *call) (moved bool, err error) {
 		if !c.consulted || index-at > maxAhead {
 			return false, a.stale(index)
 		}
-		if err := a.await(c, index); err != nil {
+		if err := a.awaitIndex(c, index); err != nil {
 			return false, err
 		}
 	}
-	a.look(c)
+	a.ReadState(c)
 	return true, nil
 }
 
-// await waits until this node has applied index.
-func (a *API) await(c *call, index uint64) error {
-	most := int64(maxWaiters)
-	if c.caller.id() == "" {
-		most = maxStrangers
+// awaitIndex waits until this node has applied index.
+func (a *API) awaitIndex(c *Call, index uint64) error {
+	most := int64(MaxWaiters)
+	if c.caller.ID() == "" {
+		most = maxAnonymousWaiters
 	}
-	who := c.key()
-	if !a.waiting.enter(who, most) {
+	who := c.QuotaKey()
+	if !a.Quotas.waiting.Enter(who, most) {
 		return identity.Errorf(identity.CodeOverloaded, "too many requests wait for this node to reach an index").
 			WithHint("try again in a second, or ask another node")
 	}
-	defer a.waiting.leave(who)
+	defer a.Quotas.waiting.Leave(who)
 	ctx, cancel := context.WithTimeout(context.Background(), a.readWait)
 	defer cancel()
 	if err := a.FSM.WaitApplied(ctx, index); err != nil {
@@ -140,8 +140,8 @@ func (a *API) stale(index uint64) error {
 // waiters counts the requests that wait, or that do something else of which only so many are let in.
 type waiters struct{ n atomic.Int64 }
 
-// enter takes a place if fewer than most are taken.
-func (w *waiters) enter(most int64) bool {
+// Enter takes a place if fewer than most are taken.
+func (w *waiters) Enter(most int64) bool {
 	if w.n.Add(1) > most {
 		w.n.Add(-1)
 		return false
@@ -149,4 +149,20 @@ func (w *waiters) enter(most int64) bool {
 	return true
 }
 
-func (w *waiters) leave() { w.n.Add(-1) }
+func (w *waiters) Leave() { w.n.Add(-1) }
+
+// Now reads the clock.
+func (a *API) Now() identity.Instant { return identity.InstantOf(a.Clock()) }
+
+// RereadState has a request that has waited for other nodes go on as if it had come only now: what it says of revocations
+// must be of now, on a lease of now, to a caller who still may know.
+func (a *API) RereadState(c *Call) error {
+	a.ReadState(c)
+	if err := c.IdentifyAgain(); err != nil {
+		return err
+	}
+	if c.caller.Token == nil {
+		return nil // an application, whose credentials are still good
+	}
+	return RequireRole(c.caller.Token, c.route.Roles)
+}

@@ -165,10 +165,10 @@ func (n *node) ahead() option {
 // whereNobodyCanWait takes every place in which a request could wait: one that tries to is refused as overloaded.
 func (n *node) whereNobodyCanWait(do func()) {
 	n.t.Helper()
-	n.api.waiting.fill("", maxWaiters)
+	n.api.Quotas.waiting.fill("", MaxWaiters)
 	do()
-	require.EqualValues(n.t, maxWaiters, n.api.waiting.taken(), "every place that was taken was given back")
-	n.api.waiting.give("", maxWaiters)
+	require.EqualValues(n.t, MaxWaiters, n.api.Quotas.waiting.taken(), "every place that was taken was given back")
+	n.api.Quotas.waiting.give("", MaxWaiters)
 }
 
 func TestNobodyWaitsForFree(t *testing.T) {
@@ -187,13 +187,13 @@ func TestNobodyWaitsForFree(t *testing.T) {
 func TestWaitingIsBounded(t *testing.T) {
 	t.Parallel()
 	n := newGroup(t, 1).nodes[0]
-	n.api.waiting.fill("", maxStrangers)
+	n.api.Quotas.waiting.fill("", maxAnonymousWaiters)
 	a := n.send("GET", "/api/v1/agents", nil, token("dpt_guess"), n.ahead())
 	a.refused(identity.CodeOverloaded)
 	require.Equal(t, "1", a.Header.Get("Retry-After"))
 	n.send("GET", "/api/v1/agents", nil, n.ahead()).refused(identity.CodeStaleIndex) // waited: strangers leave room
-	require.EqualValues(t, maxStrangers, n.api.waiting.taken(), "every place that was taken was given back")
-	n.api.waiting.give("", maxStrangers)
+	require.EqualValues(t, maxAnonymousWaiters, n.api.Quotas.waiting.taken(), "every place that was taken was given back")
+	n.api.Quotas.waiting.give("", maxAnonymousWaiters)
 	n.whereNobodyCanWait(func() {
 		n.send("GET", "/api/v1/agents", nil, n.ahead()).refused(identity.CodeOverloaded)
 		for _, index := range []uint64{n.fsm.Applied() + maxAhead + 1, 1<<64 - 1} {
@@ -222,13 +222,13 @@ func TestCredentialMadeAMomentAgoIsWaitedFor(t *testing.T) {
 	go func() {
 		answers <- n.send("POST", "/api/v1/sessions", `{"agent_id":"support-triage-agent"}`, client, seen)
 	}()
-	require.Eventually(t, func() bool { return n.api.waiting.taken() == 3 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return n.api.Quotas.waiting.taken() == 3 }, 5*time.Second, time.Millisecond)
 	g.release(1)
 	for range 3 {
 		a := <-answers
 		require.Less(t, a.Status, 300, "%s", a.Body)
 	}
-	require.Zero(t, n.api.waiting.taken())
+	require.Zero(t, n.api.Quotas.waiting.taken())
 }
 
 func TestCredentialDeletedWhileWaitingIsNoneAnyMore(t *testing.T) {
@@ -242,7 +242,7 @@ func TestCredentialDeletedWhileWaitingIsNoneAnyMore(t *testing.T) {
 	n.api.readWait = time.Minute
 	done := make(chan answer, 1)
 	go func() { done <- n.send("GET", "/api/v1/agents", nil, token("dpt_brief"), seen) }()
-	require.Eventually(t, func() bool { return n.api.waiting.taken() == 1 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return n.api.Quotas.waiting.taken() == 1 }, 5*time.Second, time.Millisecond)
 	g.release(1)
 	(<-done).refused(identity.CodeUnauthenticated)
 }

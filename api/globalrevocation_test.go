@@ -14,7 +14,7 @@ import (
 func (s *signer) revocationToken(g *group, changes claimSet) string {
 	now := g.time().Unix()
 	return s.sign(claimSet{"typ": "global-token-revocation+jwt"}, claimSet{
-		"iss": grantIssuer, "sub": "00idp", "aud": testIssuer + globalRevocationPath, "iat": now, "exp": now + 300, "jti": jti(),
+		"iss": grantIssuer, "sub": "00idp", "aud": testIssuer + GlobalRevocationPath, "iat": now, "exp": now + 300, "jti": jti(),
 	}.but(changes))
 }
 
@@ -29,7 +29,7 @@ func TestIdentityProviderHasOneRateForAllUsers(t *testing.T) {
 	s := newSigner(t, "idp")
 	s.trustWithGrants(n)
 	for i, status := range []int{404, 404, 429} { // nobody knows these users
-		require.Equal(t, status, n.send("POST", globalRevocationPath, byEmail(fmt.Sprintf("ann%d@company.com", i)), bearer(s.revocationToken(g, nil))).Status)
+		require.Equal(t, status, n.send("POST", GlobalRevocationPath, byEmail(fmt.Sprintf("ann%d@company.com", i)), bearer(s.revocationToken(g, nil))).Status)
 	}
 }
 
@@ -42,23 +42,23 @@ func TestIdentityProviderLogsAUserOut(t *testing.T) {
 	agent := basic("inbox-assistant", g.nodes[0].agentWithSecret(inboxAgent))
 	const person = "ann@company.com"
 	start := func() string {
-		return ok[wire.Token](g.nodes[0].send("POST", tokenPath, redeems(s.grant(g, person, nil)), agent), 200).AccessToken
+		return ok[wire.Token](g.nodes[0].send("POST", TokenPath, redeems(s.grant(g, person, nil)), agent), 200).AccessToken
 	}
 	for _, n := range g.nodes {
 		running := start()
 		once := s.revocationToken(g, nil)
-		answer := n.send("POST", globalRevocationPath, byEmail("Ann@company.com"), bearer(once))
+		answer := n.send("POST", GlobalRevocationPath, byEmail("Ann@company.com"), bearer(once))
 		require.Equal(t, 204, answer.Status, string(answer.Body))
 		require.Empty(t, answer.Body)
 		require.False(t, g.nodes[0].introspect("gmail", secret, running).Active)
 		require.True(t, g.nodes[0].introspect("gmail", secret, start()).Active, "the user and what they lend stay")
-		require.Equal(t, 401, n.send("POST", globalRevocationPath, byEmail(person), bearer(once)).Status, "used once")
+		require.Equal(t, 401, n.send("POST", GlobalRevocationPath, byEmail(person), bearer(once)).Status, "used once")
 	}
 	n := g.nodes[1]
 	ended := n.records(audit.Query{Kinds: []audit.Kind{audit.KindRevoke}, Decision: audit.Allowed})
 	require.Len(t, ended, 1)
 	require.Contains(t, ended[0].Credential, identity.PrefixIssuer, "it was not the user who did it")
-	require.Equal(t, 204, n.send("POST", globalRevocationPath, `{"sub_id":{"format":"opaque","id":"ann@company.com"}}`, token(n.root)).Status, "by an API token")
+	require.Equal(t, 204, n.send("POST", GlobalRevocationPath, `{"sub_id":{"format":"opaque","id":"ann@company.com"}}`, token(n.root)).Status, "by an API token")
 
 	for name, bad := range map[string]struct {
 		token string
@@ -71,8 +71,8 @@ func TestIdentityProviderLogsAUserOut(t *testing.T) {
 		"in an unknown format": {s.revocationToken(g, nil), `{"sub_id":{"format":"phone_number"}}`},
 		"by sub":               {s.revocationToken(g, nil), `{"sub_id":{"format":"iss_sub","iss":"` + grantIssuer + `","sub":"00u1"}}`},
 	} {
-		require.Contains(t, []int{400, 401}, n.send("POST", globalRevocationPath, bad.body, bearer(bad.token)).Status, name)
+		require.Contains(t, []int{400, 401}, n.send("POST", GlobalRevocationPath, bad.body, bearer(bad.token)).Status, name)
 	}
-	require.Equal(t, 404, n.send("POST", globalRevocationPath, byEmail("nobody@company.com"), token(n.root)).Status)
+	require.Equal(t, 404, n.send("POST", GlobalRevocationPath, byEmail("nobody@company.com"), token(n.root)).Status)
 	require.Equal(t, identity.StatusActive, ok[wire.Principal](n.send("GET", "/api/v1/principals/"+person, nil), 200).Status)
 }

@@ -114,7 +114,7 @@ func (n *node) Forward(ctx context.Context, request []byte) ([]byte, error) {
 	leader := n.group.leader
 	n.group.mu.Unlock()
 	if leader < 0 {
-		return nil, errNoLeader()
+		return nil, ErrNoLeader()
 	}
 	return n.group.nodes[leader].api.ServeForwarded(ctx, request)
 }
@@ -145,7 +145,7 @@ func (g *group) propose(n *node, c fsm.Command) (fsm.Result, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if n != nil && g.leader != n.number {
-		return fsm.Result{}, errNoLeader()
+		return fsm.Result{}, ErrNoLeader()
 	}
 	if g.onPropose != nil {
 		if err := g.onPropose(false); err != nil {
@@ -334,7 +334,7 @@ func newNode(t testing.TB, g *group, number int, tune ...func(*Options)) *node {
 	for _, f := range tune {
 		f(&o)
 	}
-	n.api, err = New(o)
+	n.api, err = New(o, Modules...)
 	require.NoError(t, err)
 	n.listener = fasthttputil.NewInmemoryListener()
 	server := n.api.Server()
@@ -357,3 +357,8 @@ func newNode(t testing.TB, g *group, number int, tune ...func(*Options)) *node {
 	n.document = documentOf(t, n.api)
 	return n
 }
+
+// Modules are the five packages of handlers. They import this package, so TestMain, which is outside it, passes them in.
+var Modules []Module
+
+func allRoutes(t testing.TB) []Route { return newGroup(t, 1).nodes[0].api.routes }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 	"sync"
@@ -30,7 +31,7 @@ func (h *HitCounts) add(o HitCounts) {
 	h.Denied, h.Monitored = h.Denied+o.Denied, h.Monitored+o.Monitored
 }
 
-func (h HitCounts) sum() uint64 { return h.Denied + h.Monitored }
+func (h HitCounts) Sum() uint64 { return h.Denied + h.Monitored }
 
 // PolicyHits are those of one policy at one node, or at several. All add up: Total is the sum of Agents and Others.
 type PolicyHits struct {
@@ -54,15 +55,15 @@ type hitCounter struct {
 	policies map[string]*PolicyHits
 }
 
-// hit is one decision that policies had a say in.
-type hit struct {
-	agent  string
-	scopes identity.Scopes
-	now    identity.Instant
+// Hit is one decision that policies had a say in.
+type Hit struct {
+	Agent  string
+	Scopes identity.Scopes
+	Now    identity.Instant
 }
 
-// note counts a decision. Of most decisions there is nothing to count.
-func (h *hitCounter) note(d *policy.Diagnostics, of hit) {
+// Note counts a decision. Of most decisions there is nothing to count.
+func (h *hitCounter) Note(d *policy.Diagnostics, of Hit) {
 	if len(d.Forbidding) == 0 && len(d.Monitored) == 0 {
 		return
 	}
@@ -76,7 +77,7 @@ func (h *hitCounter) note(d *policy.Diagnostics, of hit) {
 	}
 }
 
-func (h *hitCounter) add(id string, of hit, n HitCounts) {
+func (h *hitCounter) add(id string, of Hit, n HitCounts) {
 	p := h.policies[id]
 	if p == nil {
 		if len(h.policies) >= hitPolicies {
@@ -89,23 +90,23 @@ func (h *hitCounter) add(id string, of hit, n HitCounts) {
 		h.policies[id] = p
 	}
 	p.Total.add(n)
-	a := p.Agents[of.agent]
+	a := p.Agents[of.Agent]
 	if a == nil {
 		if len(p.Agents) >= hitAgents {
-			name := fewest(p.Agents, func(a *AgentHits) uint64 { return a.Total.sum() })
+			name := fewest(p.Agents, func(a *AgentHits) uint64 { return a.Total.Sum() })
 			p.Others.add(p.Agents[name].Total)
 			delete(p.Agents, name)
 		}
 		a = &AgentHits{Scopes: map[string]*HitCounts{}}
-		p.Agents[of.agent] = a
+		p.Agents[of.Agent] = a
 	}
 	a.Total.add(n)
-	a.Last = max(a.Last, of.now)
-	for scope := range of.scopes.All() {
+	a.Last = max(a.Last, of.Now)
+	for scope := range of.Scopes.All() {
 		s := a.Scopes[scope]
 		if s == nil {
 			if len(a.Scopes) >= hitScopes {
-				name := fewest(a.Scopes, func(c *HitCounts) uint64 { return c.sum() })
+				name := fewest(a.Scopes, func(c *HitCounts) uint64 { return c.Sum() })
 				a.Others.add(*a.Scopes[name])
 				delete(a.Scopes, name)
 			}
@@ -157,7 +158,7 @@ func (h *hitCounter) of(id string) (hits []PolicyHits) {
 			hits = append(hits, PolicyHits{Policy: name, Total: p.Total, Agents: namesOnly(p.Agents), Others: p.Others})
 		case name == id:
 			hits = append(hits, PolicyHits{Policy: name})
-			hits[len(hits)-1].merge(p)
+			hits[len(hits)-1].Merge(p)
 		}
 	}
 	slices.SortFunc(hits, func(a, b PolicyHits) int { return strings.Compare(a.Policy, b.Policy) })
@@ -173,8 +174,8 @@ func namesOnly(agents map[string]*AgentHits) map[string]*AgentHits {
 	return out
 }
 
-// merge adds the hits of the same policy at another node.
-func (p *PolicyHits) merge(o *PolicyHits) {
+// Merge adds the hits of the same policy at another node.
+func (p *PolicyHits) Merge(o *PolicyHits) {
 	p.Total.add(o.Total)
 	p.Others.add(o.Others)
 	if p.Agents == nil {
@@ -214,4 +215,24 @@ func (h *hitCounter) Collect(out chan<- prometheus.Metric) {
 func hitsDescription() *prometheus.Desc {
 	return prometheus.NewDesc("deputy_policy_hits_total",
 		"Requests that a policy has denied, or would have denied in mode monitor.", []string{"policy", "outcome"}, nil)
+}
+
+// PolicyHitsAsker asks the nodes of the cluster what policies have denied there.
+type PolicyHitsAsker interface {
+	// PolicyHits asks every node for the hits of a policy, or, where it is empty, for the totals of all. Each node
+	// answers what its OwnPolicyHits says.
+	PolicyHits(ctx context.Context, policy string) []NodeHits
+}
+
+// NodeHits are the hits at one node.
+type NodeHits struct {
+	ID    string           `json:"id"`
+	Error string           `json:"error,omitempty"` // why it has not answered; then nothing else is set but ID
+	Since identity.Instant `json:"since"`
+	Hits  []PolicyHits     `json:"hits"` // by policy
+}
+
+// OwnPolicyHits are the hits at this node, of one policy or, where it is empty, the totals of all.
+func (a *API) OwnPolicyHits(policy string) NodeHits {
+	return NodeHits{ID: a.NodeID, Since: a.started, Hits: a.Hits.of(policy)}
 }

@@ -37,12 +37,12 @@ func TestForgedAssertionsAreRefusedByName(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.Name, func(t *testing.T) {
 			require.NotEmpty(t, c.Reason)
-			n.send("POST", tokenPath, asserted(credentialsGrant, c.Token)).refusedOAuth(400, "invalid_client")
+			n.send("POST", TokenPath, asserted(credentialsGrant, c.Token)).refusedOAuth(400, "invalid_client")
 		})
 	}
 	for _, c := range made.Valid() {
 		_, n := fresh()
-		ok[wire.Token](n.send("POST", tokenPath, asserted(credentialsGrant, c.Token)), 200)
+		ok[wire.Token](n.send("POST", TokenPath, asserted(credentialsGrant, c.Token)), 200)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestForgedIDTokensAreRefusedByName(t *testing.T) {
 	require.Greater(t, len(cases), 50)
 	for _, c := range cases {
 		t.Run(c.Name, func(t *testing.T) {
-			l.n.send("POST", tokenPath, exchangeForm(c.Token, typeIDToken, nil), l.inbox).refusedOAuth(400, "invalid_request")
+			l.n.send("POST", TokenPath, exchangeForm(c.Token, typeIDToken, nil), l.inbox).refusedOAuth(400, "invalid_request")
 			if printableHeader(c.Token) {
 				l.n.send("GET", myDelegationsPath, nil, bearer(c.Token)).refused(identity.CodeUnauthenticated)
 			}
@@ -91,7 +91,7 @@ func TestForgedProofsAreRefusedByName(t *testing.T) {
 		n := newGroup(t, 1).nodes[0]
 		who := basic("support-triage-agent", n.agentWithSecret(articleAgent))
 		return n, who, hostile.Proof{
-			Method: "POST", URL: testIssuer + tokenPath, Nonce: newSigner(t, "").nonce(n, credentialsGrant, who),
+			Method: "POST", URL: testIssuer + TokenPath, Nonce: newSigner(t, "").nonce(n, credentialsGrant, who),
 			Now: identity.InstantOf(n.group.time()), Keys: keys,
 		}
 	}
@@ -104,7 +104,7 @@ func TestForgedProofsAreRefusedByName(t *testing.T) {
 		}
 		t.Run(c.Name, func(t *testing.T) {
 			require.NotEmpty(t, c.Reason)
-			a := n.send("POST", tokenPath, credentialsGrant, who, proven(c.Token))
+			a := n.send("POST", TokenPath, credentialsGrant, who, proven(c.Token))
 			require.Equal(t, 400, a.Status, "%s", a.Body)
 			var refusal wire.OAuthError
 			require.NoError(t, json.Unmarshal(a.Body, &refusal))
@@ -114,7 +114,7 @@ func TestForgedProofsAreRefusedByName(t *testing.T) {
 	for i := range made.Valid() {
 		n, who, made := fresh()
 		good := made.Valid()[i]
-		minted := ok[wire.Token](n.send("POST", tokenPath, credentialsGrant, who, proven(good.Token)), 200)
+		minted := ok[wire.Token](n.send("POST", TokenPath, credentialsGrant, who, proven(good.Token)), 200)
 		require.Equal(t, "DPoP", minted.TokenType, good.Name)
 	}
 }
@@ -132,7 +132,7 @@ func TestForgedAccessTokensAreGoodForNothing(t *testing.T) {
 			}
 			a := l.n.send("POST", "/oauth2/introspect", url.Values{"token": {c.Token}}, basic("gmail", l.application))
 			require.Equal(t, `{"active":false}`, string(a.Body))
-			l.n.send("POST", tokenPath, exchangeForm(c.Token, typeAccessToken, nil), l.sub).refusedOAuth(400, "invalid_request")
+			l.n.send("POST", TokenPath, exchangeForm(c.Token, typeAccessToken, nil), l.sub).refusedOAuth(400, "invalid_request")
 			require.Equal(t, 200, l.n.send("POST", "/oauth2/revoke", url.Values{"token": {c.Token}}, l.inbox).Status)
 		})
 	}

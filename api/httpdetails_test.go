@@ -75,7 +75,7 @@ func TestBodyThatCouldHelpNothingIsNotAskedFor(t *testing.T) {
 		"no API token":       {"POST /api/v1/agents", json, 5, 401},
 		"a wrong API token":  {"POST /api/v1/agents", json + "\r\nAuthorization: SSWS dpt_wrong", 5, 401},
 		"another role":       {"POST /api/v1/agents", json + "\r\nAuthorization: SSWS dpt_auditor", 5, 403},
-		"a backup by nobody": {"POST " + snapshotPath, "Content-Type: application/octet-stream", 1 << 30, 401},
+		"a backup by nobody": {"POST " + SnapshotPath, "Content-Type: application/octet-stream", 1 << 30, 401},
 		"good so far":        {"POST /api/v1/agents", json + "\r\nAuthorization: SSWS " + n.root, 2, 100},
 	} {
 		g.advance(10 * time.Second)
@@ -114,14 +114,14 @@ func TestClientOfHTTP10GetsNoChunks(t *testing.T) {
 		require.Empty(t, response.TransferEncoding)
 		return response, reader
 	}
-	response, body := ask("GET", snapshotPath)
+	response, body := ask("GET", SnapshotPath)
 	require.True(t, response.Close)
 	backup, err := io.ReadAll(body)
 	require.NoError(t, err)
 	info, err := fsm.InspectBackup(bytes.NewReader(backup))
 	require.NoError(t, err)
 	require.Equal(t, 1, info.APITokens)
-	_, body = ask("HEAD", snapshotPath)
+	_, body = ask("HEAD", SnapshotPath)
 	rest, err := io.ReadAll(body)
 	require.NoError(t, err)
 	require.Empty(t, rest)

@@ -2,8 +2,11 @@ package api
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -41,7 +44,7 @@ func (a *API) Server() *HTTPServer {
 		ExpectHandler:                 a.expectation,
 		ErrorHandler:                  s.refuse(a.refuseUnparsed),
 		ConnState:                     s.conns.track,
-		Logger:                        quietLogger{a.logger},
+		Logger:                        quietLogger{a.Logger},
 		Concurrency:                   a.Limits.Connections,
 		ReadBufferSize:                readBufferSize,
 		WriteBufferSize:               4 << 10,
@@ -124,4 +127,52 @@ func (q quietLogger) Printf(format string, args ...any) {
 	if q.logger.Enabled(context.Background(), slog.LevelDebug) {
 		q.logger.Debug("connection", "event", identity.Errorf(identity.CodeInternal, format, args...).Message)
 	}
+}
+
+// unchunk ends an answer of unknown length with the connection where the client speaks HTTP/1.0, which has no chunks (RFC 9112
+// section 6.1). A proxy may do so for clients of later versions, as nginx does unless told otherwise. fasthttp sends chunks to
+// all of them.
+func (a *API) unchunk(ctx *fasthttp.RequestCtx) {
+	response := &ctx.Response
+	if ctx.Request.Header.IsHTTP11() || !response.IsBodyStream() || response.Header.ContentLength() >= 0 {
+		return
+	}
+	ctx.HijackSetNoResponse(true)
+	ctx.Hijack(func(conn net.Conn) {
+		defer func() { _ = response.CloseBodyStream() }()
+		response.Header.Del(fasthttp.HeaderTransferEncoding)
+		response.Header.SetConnectionClose()
+		_ = conn.SetWriteDeadline(time.Now().Add(orDefault(a.Limits.WriteTimeout, defaultWrite))) // streams set their own from then on
+		if _, err := conn.Write(response.Header.Header()); err == nil && !ctx.IsHead() {
+			_, _ = io.Copy(conn, response.BodyStream())
+		}
+	})
+}
+
+// hideBody is fasthttp's hook between a request's header and its body. Whatever becomes of the request, the
+// connection can't be used for another: its body is still on it.
+func hideBody(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
+	if h.IsPost() && takesStream(h.RequestURI()) {
+		h.Set(headerHidden, strconv.Itoa(h.ContentLength()))
+		h.SetContentLength(0)
+		h.SetConnectionClose()
+	}
+	return fasthttp.RequestConfig{}
+}
+
+// takesStream reports whether a request target is the route that reads its body as it arrives.
+func takesStream(target []byte) bool {
+	path, _ := CutAt(target, '?')
+	return strings.HasSuffix(TextOf(path), SnapshotPath) // the path of the issuer may come before it
+}
+
+// receive serves a request from the network.
+func (a *API) receive(ctx *fasthttp.RequestCtx) {
+	if !ctx.IsPost() || !takesStream(ctx.Request.Header.RequestURI()) {
+		a.router.Handler(ctx)
+		a.unchunk(ctx)
+		return
+	}
+	ctx.HijackSetNoResponse(true)
+	ctx.Hijack(func(conn net.Conn) { a.serveStream(ctx, conn) })
 }

@@ -86,7 +86,7 @@ func TestShutdownLetsARequestEnd(t *testing.T) {
 func TestTransferOfLeadershipIsNotRepeatedBlindly(t *testing.T) {
 	t.Parallel()
 	unknown := identity.Errorf(identity.CodeOutcomeUnknown, "no answer came")
-	for name, lost := range map[string]error{"unknown": unknown, "leadership lost meanwhile": errNoLeader()} {
+	for name, lost := range map[string]error{"unknown": unknown, "leadership lost meanwhile": ErrNoLeader()} {
 		for where, number := range map[string]int{"at the leader": 0, "forwarded": 1} {
 			t.Run(name+" "+where, func(t *testing.T) {
 				g := newGroup(t, 2)

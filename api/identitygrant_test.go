@@ -41,7 +41,7 @@ func TestIdentityProviderLetsAnAgentActForAUser(t *testing.T) {
 	agent := basic("inbox-assistant", g.nodes[0].agentWithSecret(inboxAgent))
 	const person = "ann@company.com"
 	for i, n := range g.nodes { // the leader, and two that have to ask it
-		minted := ok[wire.Token](n.send("POST", tokenPath, redeems(s.grant(g, person, nil)), agent), 200)
+		minted := ok[wire.Token](n.send("POST", TokenPath, redeems(s.grant(g, person, nil)), agent), 200)
 		require.Equal(t, "gmail.read", string(minted.Scope))
 		seen := n.introspect("gmail", secret, minted.AccessToken)
 		require.True(t, seen.Active)
@@ -55,8 +55,8 @@ func TestIdentityProviderLetsAnAgentActForAUser(t *testing.T) {
 
 	t.Run("once", func(t *testing.T) {
 		used := s.grant(g, "bob@company.com", nil)
-		ok[wire.Token](n.send("POST", tokenPath, redeems(used), agent), 200)
-		n.send("POST", tokenPath, redeems(used), agent).refusedOAuth(400, "invalid_grant")
+		ok[wire.Token](n.send("POST", TokenPath, redeems(used), agent), 200)
+		n.send("POST", TokenPath, redeems(used), agent).refusedOAuth(400, "invalid_grant")
 	})
 	t.Run("refused", func(t *testing.T) {
 		now := g.time().Unix()
@@ -72,25 +72,25 @@ func TestIdentityProviderLetsAnAgentActForAUser(t *testing.T) {
 			"for a day":             {"exp": now + 86400},
 			"of a stranger":         {"iss": "https://elsewhere.com"},
 		} {
-			a := n.send("POST", tokenPath, redeems(s.grant(g, person, changes)), agent)
+			a := n.send("POST", TokenPath, redeems(s.grant(g, person, changes)), agent)
 			require.Equal(t, 400, a.Status, "%s: %s", name, a.Body)
 		}
-		n.send("POST", tokenPath, redeems(s.idToken(g, person, nil)), agent).refusedOAuth(400, "invalid_grant")
+		n.send("POST", TokenPath, redeems(s.idToken(g, person, nil)), agent).refusedOAuth(400, "invalid_grant")
 		wider := redeems(s.grant(g, person, nil))
 		wider.Set("scope", "gmail.draft")
-		n.send("POST", tokenPath, wider, agent).refusedOAuth(400, "invalid_scope")
-		require.GreaterOrEqual(t, n.send("POST", tokenPath, redeems(s.grant(g, person, nil))).Status, 400, "the client has to prove itself")
+		n.send("POST", TokenPath, wider, agent).refusedOAuth(400, "invalid_scope")
+		require.GreaterOrEqual(t, n.send("POST", TokenPath, redeems(s.grant(g, person, nil))).Status, 400, "the client has to prove itself")
 	})
 	t.Run("for each session anew", func(t *testing.T) {
 		lent := ok[[]wire.Delegation](n.send("GET", "/api/v1/delegations?principal="+person, nil), 200)
-		n.send("POST", tokenPath, exchangeForm(lent[0].ID, typeDelegation, nil), agent).refusedOAuth(400, "invalid_request")
+		n.send("POST", TokenPath, exchangeForm(lent[0].ID, typeDelegation, nil), agent).refusedOAuth(400, "invalid_request")
 		body := `{"agent_id":"inbox-assistant","principal_user_id":"` + person + `"}`
 		n.send("POST", "/api/v1/sessions", body, agent).refused(identity.CodeDelegationMissing)
 	})
 	t.Run("consent that was withdrawn stays so", func(t *testing.T) {
 		lent := ok[[]wire.Delegation](n.send("GET", "/api/v1/delegations?principal="+person, nil), 200)
 		ok[wire.Deleted](n.send("DELETE", "/api/v1/delegations/"+lent[0].ID, nil), 200)
-		n.send("POST", tokenPath, redeems(s.grant(g, person, nil)), agent).refusedOAuth(400, "invalid_grant")
+		n.send("POST", TokenPath, redeems(s.grant(g, person, nil)), agent).refusedOAuth(400, "invalid_grant")
 	})
 }
 
@@ -109,8 +109,8 @@ func TestGrantForOneApplicationGivesNothingAtAnother(t *testing.T) {
 	for person, scope := range map[string]any{"ann@company.com": nil, "bob@company.com": "bank.pay gmail.read notes.read"} {
 		wider := redeems(s.grant(g, person, claimSet{"scope": scope}))
 		wider.Set("scope", "bank.pay")
-		n.send("POST", tokenPath, wider, agent).refusedOAuth(400, "invalid_scope")
-		minted := ok[wire.Token](n.send("POST", tokenPath, redeems(s.grant(g, person, claimSet{"scope": scope})), agent), 200)
+		n.send("POST", TokenPath, wider, agent).refusedOAuth(400, "invalid_scope")
+		minted := ok[wire.Token](n.send("POST", TokenPath, redeems(s.grant(g, person, claimSet{"scope": scope})), agent), 200)
 		require.EqualValues(t, "gmail.read notes.read", minted.Scope)
 		lent := ok[[]wire.Delegation](n.send("GET", "/api/v1/delegations?principal="+person, nil), 200)
 		require.Len(t, lent, 1)

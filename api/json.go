@@ -20,7 +20,7 @@ type jsonReader struct {
 }
 
 func (r *jsonReader) fail(format string, args ...any) error {
-	return invalidField(string(r.path), format, args...)
+	return InvalidField(string(r.path), format, args...)
 }
 
 func (r *jsonReader) syntax(what string) error {

@@ -31,7 +31,7 @@ func FuzzJSON(f *testing.F) {
 			if json.Valid(data) && utf8.Valid(data) {
 				require.True(t, stricter(data, err), "%q refused: %v", data, err)
 			}
-			_, _ = readSessionRequest(data)
+			_, _ = ReadSessionRequest(data)
 			return
 		}
 		d := json.NewDecoder(strings.NewReader(string(data)))
@@ -39,7 +39,7 @@ func FuzzJSON(f *testing.F) {
 		var want any
 		require.NoError(t, d.Decode(&want), "%q", data)
 		require.True(t, reflect.DeepEqual(want, got), "%q: %v is not %v", data, got, want)
-		_, _ = readSessionRequest(data)
+		_, _ = ReadSessionRequest(data)
 		var agent wire.AgentRequest
 		_ = decode(data, &agent)
 	})
@@ -85,7 +85,7 @@ func TestStringsAreWrittenAsJSON(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"", "plain", `a"b\c`, "tab\tand\x00", "snowman ☃", `"`, `\`} {
 		var back string
-		require.NoError(t, json.Unmarshal(appendJSONString(nil, text), &back))
+		require.NoError(t, json.Unmarshal(AppendJSONString(nil, text), &back))
 		require.Equal(t, text, back)
 	}
 }
@@ -96,4 +96,33 @@ func TestEscapesAreRead(t *testing.T) {
 	text, err := r.str()
 	require.NoError(t, err)
 	require.Equal(t, "\"\\/\b\f\n\r\té😀", text)
+}
+
+// TestEachFieldOfARequestIsReadByHand asks for every field that there is.
+func TestEachFieldOfARequestIsReadByHand(t *testing.T) {
+	for _, f := range fieldsOf(delegationType).list {
+		var into wire.DelegationRequest
+		require.NotPanics(t, func() { _ = decode([]byte(`{"`+f.name+`":0}`), &into) }, f.name)
+	}
+}
+
+// FuzzADelegationIsReadLikeAnyBody: its own reader takes what that of all bodies takes, and refuses the rest in the same words.
+func FuzzADelegationIsReadLikeAnyBody(f *testing.F) {
+	for _, seed := range []string{
+		`{"principal_id":"ann@x","agent_id":"a","scopes":["b","a"],"duration_seconds":3600,"reason":"r","origin":"o","max_hops":2}`,
+		`{"principal_id":null}`, `{"reason":null,"origin":null,"max_hops":null,"scopes":null}`, `{"scopes":["a","a"," "]}`, `{"max_hops":1.5}`,
+		`{"reason":"a","reason":"b"}`, `{"Reason":"a"}`, `{"duration_seconds":"1"}`, `[]`, `{} x`, ``, `{"scopes":[1]}`, `{"agent_id":"\ud800"}`,
+	} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		type other wire.DelegationRequest // not known to have a reader of its own
+		var quick wire.DelegationRequest
+		var slow other
+		err, want := decode(body, &quick), decode(body, &slow)
+		require.Equal(t, want, err)
+		if want == nil {
+			require.Equal(t, wire.DelegationRequest(slow), quick)
+		}
+	})
 }

@@ -1,8 +1,15 @@
-package api
+package api_test
 
 import (
 	"flag"
 	"testing"
+
+	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/admin"
+	"github.com/deputy-id/deputy/api/decide"
+	"github.com/deputy-id/deputy/api/oauth"
+	"github.com/deputy-id/deputy/api/stream"
+	"github.com/deputy-id/deputy/api/trail"
 )
 
 func TestMain(m *testing.M) {
@@ -11,5 +18,6 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
+	api.Modules = []api.Module{oauth.Routes, admin.Routes, decide.Routes, stream.Routes, trail.Routes}
 	m.Run()
 }

@@ -76,7 +76,7 @@ func newMetrics(registerer prometheus.Registerer, routes []Route) (*metrics, err
 		}
 		m.byRoute[pattern] = r
 	}
-	for code := range verdicts {
+	for code := range Problems {
 		m.refusals[code] = refusals.WithLabelValues(string(code))
 	}
 	m.mints = [2]prometheus.Counter{mints.WithLabelValues("autonomous"), mints.WithLabelValues("delegated")}
@@ -96,3 +96,17 @@ func (r *routeMetrics) served(status int, took time.Duration) {
 }
 
 func (m *metrics) refused(code identity.Code) { m.refusals[code].Inc() }
+
+// CountMint counts a token that goes out.
+func (a *API) CountMint(s *identity.Session) {
+	run := mintAutonomous
+	if s.Principal != "" {
+		run = mintDelegated
+	}
+	a.metrics.mints[run].Inc()
+}
+
+// CountIntrospections counts n tokens that were reported as active, or as inactive.
+func (a *API) CountIntrospections(active bool, n int) {
+	a.metrics.introspected[Bit(active)].Add(float64(n))
+}

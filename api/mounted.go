@@ -69,7 +69,7 @@ func (a *API) mounted(r *router.Router, notFound fasthttp.RequestHandler) fastht
 }
 
 // mount is what a path in the answer has to begin with.
-func (c *call) mount() string {
+func (c *Call) mount() string {
 	mount, _ := c.ctx.UserValue(mountKey).(string)
 	return mount
 }

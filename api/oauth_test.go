@@ -233,7 +233,7 @@ func TestKeysAndMetadata(t *testing.T) {
 	for _, endpoint := range []string{metadata.TokenEndpoint, metadata.IntrospectionEndpoint, metadata.RevocationEndpoint, metadata.JWKSURI} {
 		path := strings.TrimPrefix(endpoint, testIssuer)
 		served := false
-		for _, route := range Routes() {
+		for _, route := range n.api.routes {
 			served = served || route.Path == path
 		}
 		require.True(t, served, "%s is a route", path)
@@ -255,7 +255,7 @@ func TestDocumentListsExactlyTheRoutes(t *testing.T) {
 		count += len(methods)
 	}
 	names := map[string]bool{}
-	for _, route := range Routes() {
+	for _, route := range n.api.routes {
 		require.Contains(t, d.Paths[route.Path], lower(route.Method))
 		require.False(t, names[route.Name], "operation ids are unique: %s", route.Name)
 		names[route.Name] = true
@@ -263,16 +263,16 @@ func TestDocumentListsExactlyTheRoutes(t *testing.T) {
 			require.NotEmpty(t, route.Roles, "%s names its roles", route.pattern())
 		}
 	}
-	require.Len(t, Routes(), count)
+	require.Len(t, n.api.routes, count)
 	require.Equal(t, 304, n.send("GET", "/openapi.json", nil, anonymous, with("If-None-Match", a.Header.Get("Etag"))).Status)
 }
 
 func TestEveryCodeHasAVerdict(t *testing.T) {
 	t.Parallel()
-	for code, v := range verdicts {
-		require.GreaterOrEqual(t, v.status, 400, code)
-		require.NotEmpty(t, v.title, code)
-		require.NotEmpty(t, v.oauth, code)
+	for code, v := range Problems {
+		require.GreaterOrEqual(t, v.Status, 400, code)
+		require.NotEmpty(t, v.Title, code)
+		require.NotEmpty(t, v.OAuth, code)
 	}
 	// The codes are constants, so their list is read from their source.
 	source, err := parser.ParseFile(gotoken.NewFileSet(), "../identity/errors.go", nil, 0)
@@ -285,11 +285,11 @@ func TestEveryCodeHasAVerdict(t *testing.T) {
 		}
 		code, err := strconv.Unquote(spec.Values[0].(*ast.BasicLit).Value)
 		require.NoError(t, err)
-		require.Contains(t, verdicts, identity.Code(code), "a code without a verdict is answered as an internal error")
+		require.Contains(t, Problems, identity.Code(code), "a code without a verdict is answered as an internal error")
 		codes++
 		return true
 	})
-	require.Len(t, verdicts, codes)
+	require.Len(t, Problems, codes)
 }
 
 func TestExplainSaysWhy(t *testing.T) {

@@ -19,7 +19,7 @@ func TestClientThatProvesItselfInTheFormGetsTheReason(t *testing.T) {
 	n.agentWithSecret(articleAgent)
 	n.applicationWithSecret(zendesk)
 	for path, id := range map[string]string{
-		tokenPath: "support-triage-agent", backchannelPath: "support-triage-agent", "/oauth2/introspect": "zendesk", "/oauth2/revoke": "zendesk",
+		TokenPath: "support-triage-agent", BackchannelPath: "support-triage-agent", "/oauth2/introspect": "zendesk", "/oauth2/revoke": "zendesk",
 	} {
 		form := url.Values{"grant_type": {"client_credentials"}, "token": {"x"}}
 		for name, posted := range map[string]url.Values{
@@ -87,13 +87,13 @@ func TestParameterWithoutValueIsAbsent(t *testing.T) {
 		}
 		return all
 	}
-	minted := ok[wire.Token](n.send("POST", tokenPath, form(credentialsGrant), own), 200)
+	minted := ok[wire.Token](n.send("POST", TokenPath, form(credentialsGrant), own), 200)
 	require.Equal(t, "zendesk.tickets.assign zendesk.tickets.read", minted.Scope)
-	ok[wire.Token](n.send("POST", tokenPath, form(url.Values{"grant_type": {"client_credentials"}, "scope": {"zendesk.tickets.read"}}), own), 200)
-	ok[wire.Backchannel](n.send("POST", backchannelPath, form(nil), own), 200)
+	ok[wire.Token](n.send("POST", TokenPath, form(url.Values{"grant_type": {"client_credentials"}, "scope": {"zendesk.tickets.read"}}), own), 200)
+	ok[wire.Backchannel](n.send("POST", BackchannelPath, form(nil), own), 200)
 	ok[wire.Introspection](n.send("POST", "/oauth2/introspect", form(url.Values{"token": {minted.AccessToken}}), basic("zendesk", application)), 200)
 	require.Equal(t, 200, n.send("POST", "/oauth2/revoke", form(url.Values{"token": {minted.AccessToken}}), own).Status)
-	n.send("POST", tokenPath, form(nil), own).refusedOAuth(400, "invalid_request")
+	n.send("POST", TokenPath, form(nil), own).refusedOAuth(400, "invalid_request")
 }
 
 func TestTokensAreKeptByNoCacheOfHTTP10(t *testing.T) {
@@ -101,7 +101,7 @@ func TestTokensAreKeptByNoCacheOfHTTP10(t *testing.T) {
 	n := newGroup(t, 1).nodes[0]
 	secret := n.agentWithSecret(articleAgent)
 	for _, scope := range []string{"", "root"} {
-		a := n.send("POST", tokenPath, url.Values{"grant_type": {"client_credentials"}, "scope": {scope}}, basic("support-triage-agent", secret))
+		a := n.send("POST", TokenPath, url.Values{"grant_type": {"client_credentials"}, "scope": {scope}}, basic("support-triage-agent", secret))
 		require.Equal(t, "no-store", a.Header.Get("Cache-Control"))
 		require.Equal(t, "no-cache", a.Header.Get("Pragma"))
 	}
@@ -117,12 +117,12 @@ func TestCompressedBodyIsRefusedByItsCoding(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 	own := basic("support-triage-agent", secret)
-	a := n.send("POST", tokenPath, packed.Bytes(), contentType(mediaForm), with("Content-Encoding", "gzip"), own)
+	a := n.send("POST", TokenPath, packed.Bytes(), contentType(MediaForm), with("Content-Encoding", "gzip"), own)
 	require.Contains(t, a.refusedOAuth(415, "invalid_request"), "gzip")
 	require.Equal(t, "identity", a.Header.Get("Accept-Encoding"))
 	n.send("POST", "/api/v1/agents", packed.Bytes(), with("Content-Encoding", "br")).refused(identity.CodeUnsupportedMedia)
 	for _, plain := range []string{"identity", "UTF-8"} { // the second is a mistake that does no harm
-		ok[wire.Token](n.send("POST", tokenPath, credentialsGrant, with("Content-Encoding", plain), own), 200)
+		ok[wire.Token](n.send("POST", TokenPath, credentialsGrant, with("Content-Encoding", plain), own), 200)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestRefusalOfAScopeNamesWhatIsAllowed(t *testing.T) {
 	secret := n.agentWithSecret(articleAgent)
 	for scope, character := range map[string]string{"a\n": "U+000A", `a"b`: "U+0022", `a\b`: "U+005C", "lä": "U+00E4"} {
 		form := url.Values{"grant_type": {"client_credentials"}, "scope": {scope}}
-		says := n.send("POST", tokenPath, form, basic("support-triage-agent", secret)).refusedOAuth(400, "invalid_scope")
+		says := n.send("POST", TokenPath, form, basic("support-triage-agent", secret)).refusedOAuth(400, "invalid_scope")
 		require.Contains(t, says, character)
 		require.Contains(t, says, "without the double quote and the backslash")
 	}
@@ -144,9 +144,9 @@ func TestBackchannelTakesTheScopeOpenID(t *testing.T) {
 	n := g.nodes[0]
 	own := basic("support-triage-agent", secret)
 	for _, scope := range []string{"openid zendesk.tickets.assign", "zendesk.tickets.assign openid"} {
-		asked := ok[wire.Backchannel](n.send("POST", backchannelPath, url.Values{"scope": {scope}, "binding_message": {scope}}, own), 200)
+		asked := ok[wire.Backchannel](n.send("POST", BackchannelPath, url.Values{"scope": {scope}, "binding_message": {scope}}, own), 200)
 		n.approve(asked.AuthRequestID, "approve")
-		minted := ok[wire.Token](n.send("POST", tokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {asked.AuthRequestID}}, own), 200)
+		minted := ok[wire.Token](n.send("POST", TokenPath, url.Values{"grant_type": {grantCIBA}, "auth_req_id": {asked.AuthRequestID}}, own), 200)
 		require.Equal(t, "zendesk.tickets.assign", minted.Scope)
 	}
 }

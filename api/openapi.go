@@ -121,32 +121,32 @@ func (s *schemas) operation(r *Route) object {
 func (s *schemas) requestContent(r *Route) object {
 	t := reflect.TypeOf(r.Request)
 	switch r.Media {
-	case mediaMergePatch:
+	case MediaMergePatch:
 		patch := object{"schema": s.patch(t)}
-		return object{mediaMergePatch: patch, contentTypeJSON: patch}
-	case mediaForm:
-		return object{mediaForm: object{"schema": s.of(t)}}
-	case mediaBinary:
-		return object{mediaBinary: binaryBody()}
+		return object{MediaMergePatch: patch, ContentTypeJSON: patch}
+	case MediaForm:
+		return object{MediaForm: object{"schema": s.of(t)}}
+	case MediaBinary:
+		return object{MediaBinary: binaryBody()}
 	}
-	return object{contentTypeJSON: object{"schema": s.of(t)}}
+	return object{ContentTypeJSON: object{"schema": s.of(t)}}
 }
 
 func (s *schemas) responses(r *Route) object {
 	success := object{"description": "done"}
 	switch {
-	case r.Produces == mediaBinary:
-		success["content"] = object{mediaBinary: binaryBody()}
-	case r.Produces == mediaHTML:
-		success["content"] = object{mediaHTML: object{"schema": object{"type": "string"}}}
-	case r.Produces == mediaEvents:
-		success["content"] = object{mediaEvents: object{"schema": object{"type": "string"}, "x-deputy-event": s.of(reflect.TypeOf(r.Response))}}
+	case r.Produces == MediaBinary:
+		success["content"] = object{MediaBinary: binaryBody()}
+	case r.Produces == MediaHTML:
+		success["content"] = object{MediaHTML: object{"schema": object{"type": "string"}}}
+	case r.Produces == MediaEvents:
+		success["content"] = object{MediaEvents: object{"schema": object{"type": "string"}, "x-deputy-event": s.of(reflect.TypeOf(r.Response))}}
 	case r.Response != nil:
 		schema := s.of(reflect.TypeOf(r.Response))
 		if r.Or != nil {
 			schema = object{"anyOf": []object{schema, s.of(reflect.TypeOf(r.Or))}}
 		}
-		content := object{contentTypeJSON: object{"schema": schema}}
+		content := object{ContentTypeJSON: object{"schema": schema}}
 		if r.Signed != "" {
 			content[r.Signed] = object{"schema": object{"type": "string"}}
 		}
@@ -185,7 +185,7 @@ func (s *schemas) responses(r *Route) object {
 	}}
 	if r.speaksOAuth() {
 		refused = object{"description": "refused (RFC 6749 section 5.2)", "content": object{
-			contentTypeJSON: object{"schema": s.of(reflect.TypeFor[wire.OAuthError]())},
+			ContentTypeJSON: object{"schema": s.of(reflect.TypeFor[wire.OAuthError]())},
 		}}
 	}
 	all := object{strconv.Itoa(r.Status): success, "default": refused}
@@ -202,7 +202,7 @@ func (s *schemas) responses(r *Route) object {
 
 // binaryBody is the schema of bytes (OpenAPI 3.1, section 4.8.14.2).
 func binaryBody() object {
-	return object{"schema": object{"type": "string", "contentMediaType": mediaBinary}}
+	return object{"schema": object{"type": "string", "contentMediaType": MediaBinary}}
 }
 
 func security(r *Route) []object {
@@ -236,17 +236,17 @@ type schemas struct{ components object }
 
 // enums are the closed sets of words.
 var enums = map[reflect.Type][]string{
-	reflect.TypeFor[identity.AgentType]():        words(identity.AgentAutonomous, identity.AgentUserDelegated, identity.AgentScheduled),
-	reflect.TypeFor[identity.Status]():           words(identity.StatusActive, identity.StatusSuspended, identity.StatusDeactivated),
-	reflect.TypeFor[identity.DelegationStatus](): words(identity.DelegationActive, identity.DelegationWithdrawn),
-	reflect.TypeFor[identity.Verification]():     words(identity.VerifyOnline, identity.VerifyOffline),
-	reflect.TypeFor[identity.CredentialKind]():   words(identity.CredentialSecret, identity.CredentialKeys, identity.CredentialWorkload),
-	reflect.TypeFor[identity.PrincipalClaim]():   words(identity.ClaimEmail, identity.ClaimSubject),
-	reflect.TypeFor[identity.PolicyMode]():       words(identity.PolicyModes()...),
-	reflect.TypeFor[identity.Role]():             words(identity.Roles()...),
+	reflect.TypeFor[identity.AgentType]():        Words(identity.AgentAutonomous, identity.AgentUserDelegated, identity.AgentScheduled),
+	reflect.TypeFor[identity.Status]():           Words(identity.StatusActive, identity.StatusSuspended, identity.StatusDeactivated),
+	reflect.TypeFor[identity.DelegationStatus](): Words(identity.DelegationActive, identity.DelegationWithdrawn),
+	reflect.TypeFor[identity.Verification]():     Words(identity.VerifyOnline, identity.VerifyOffline),
+	reflect.TypeFor[identity.CredentialKind]():   Words(identity.CredentialSecret, identity.CredentialKeys, identity.CredentialWorkload),
+	reflect.TypeFor[identity.PrincipalClaim]():   Words(identity.ClaimEmail, identity.ClaimSubject),
+	reflect.TypeFor[identity.PolicyMode]():       Words(identity.PolicyModes()...),
+	reflect.TypeFor[identity.Role]():             Words(identity.Roles()...),
 }
 
-func words[T ~string](values ...T) []string {
+func Words[T ~string](values ...T) []string {
 	list := make([]string, len(values))
 	for i, v := range values {
 		list[i] = string(v)
@@ -353,4 +353,18 @@ func documented(schema object, doc string) object {
 		copied[name] = value
 	}
 	return copied
+}
+
+func (a *API) serveOpenAPI(c *Call) error {
+	d, err := a.openapi()
+	if err != nil {
+		return err
+	}
+	c.ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "public, max-age=300")
+	if c.NotModified(d.tag) {
+		return nil
+	}
+	c.ctx.Response.Header.SetContentType(ContentTypeJSON)
+	c.ctx.Response.SetBodyRaw(d.text)
+	return nil
 }

@@ -126,7 +126,7 @@ func TestHitsAreBoundedAndAddUp(t *testing.T) {
 			} else {
 				noted.Monitored++
 			}
-			h.note(&d, hit{agent, identity.Scopes(fmt.Sprintf("s%d", i%(2*hitScopes))), identity.Instant(i)})
+			h.Note(&d, Hit{agent, identity.Scopes(fmt.Sprintf("s%d", i%(2*hitScopes))), identity.Instant(i)})
 		}
 		hits := h.of("p")[0]
 		require.Equal(t, noted, hits.Total)
@@ -149,11 +149,11 @@ func TestHitsAreBoundedAndAddUp(t *testing.T) {
 func TestHitsOfDeletedPoliciesMakeRoom(t *testing.T) {
 	h := &hitCounter{}
 	for i := range hitPolicies + 10 {
-		h.note(&policy.Diagnostics{Forbidding: []string{fmt.Sprintf("p-%d", i)}}, hit{agent: "a"})
+		h.Note(&policy.Diagnostics{Forbidding: []string{fmt.Sprintf("p-%d", i)}}, Hit{Agent: "a"})
 	}
 	require.Len(t, h.of(""), hitPolicies)
 	h.keep(policy.Compile([]*identity.Policy{{ID: "p-7", Mode: identity.PolicyOff}, {ID: "new", Mode: identity.PolicyOff}}))
 	require.Len(t, h.of(""), 1)
-	h.note(&policy.Diagnostics{Monitored: []string{"new"}}, hit{agent: "a"})
+	h.Note(&policy.Diagnostics{Monitored: []string{"new"}}, Hit{Agent: "a"})
 	require.Len(t, h.of(""), 2)
 }

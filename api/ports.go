@@ -9,6 +9,7 @@ import (
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/proofs"
 	"github.com/deputy-id/deputy/revocation"
+	"github.com/deputy-id/deputy/sessions"
 )
 
 // Proposer takes commands to the log.
@@ -151,4 +152,38 @@ type Server struct {
 	Leader   bool
 	Alive    bool
 	Applied  uint64 // last log index that it is known to have applied; 0 where nobody knows
+}
+
+// Sessions are those that the nodes of the cluster have started and remember.
+type Sessions interface {
+	// Started has this node remember a session. It is called at every mint, waits for nobody and keeps nothing of what
+	// it is given.
+	Started(s *identity.Session, handles []identity.Handle, key identity.Handle)
+	// List asks every node, and makes one page of what they answer.
+	List(ctx context.Context, q SessionQuery) (sessions.Page, []SessionNode)
+	// Find asks this node, and then all others where it does not know the session.
+	Find(ctx context.Context, id string) (session sessions.Entry, found bool, asked []SessionNode)
+	// Count asks every node how many a List from the start would have. Each counts to a bound of its own: more says that
+	// one of them has reached it.
+	Count(ctx context.Context, q SessionQuery) (n int, more bool, asked []SessionNode)
+}
+
+// SessionQuery says which sessions are wanted. All its conditions have to hold.
+type SessionQuery struct {
+	Agent     string // anywhere in the chain
+	Principal string
+	Spellings []string `json:",omitempty"` // further ids of the same person
+	Active    bool     // only those that are not revoked, as far as each node knows
+	After     string
+	Limit     int
+}
+
+// SessionNode is how much a node knows of the sessions that it has started.
+type SessionNode struct {
+	ID           string
+	Error        string           // why it has not answered; then nothing else is set but ID
+	Since        identity.Instant // when it began to remember
+	Complete     bool             // it lacks none that could still run
+	Dropped      int
+	DroppedUntil identity.Instant
 }

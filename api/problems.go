@@ -11,16 +11,16 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// verdict is how one code looks on the wire.
-type verdict struct {
-	status int
-	title  string
-	oauth  string // RFC 6749 section 5.2, RFC 8707 section 2 and RFC 6750 section 3.1
+// problem is how one code looks on the wire.
+type problem struct {
+	Status int
+	Title  string
+	OAuth  string // RFC 6749 section 5.2, RFC 8707 section 2 and RFC 6750 section 3.1
 }
 
-// verdicts is the one map from the domain's codes to the surface. Every code of identity is in it; a test
+// Problems is the one map from the domain's codes to the surface. Every code of identity is in it; a test
 // holds the two together.
-var verdicts = map[identity.Code]verdict{
+var Problems = map[identity.Code]problem{
 	identity.CodeInvalid:             {400, "The request is malformed", "invalid_request"},
 	identity.CodeValidation:          {400, "A field breaks its bound", "invalid_request"},
 	identity.CodeUnauthenticated:     {401, "Authentication is required", "invalid_client"},
@@ -79,12 +79,12 @@ var verdicts = map[identity.Code]verdict{
 	identity.CodeMemberRemoved:    {409, "The member was removed", "access_denied"},
 }
 
-// asError finds the one typed error in err. Anything else is internal: its text goes to the log and the
+// AsError finds the one typed error in err. Anything else is internal: its text goes to the log and the
 // caller hears only that something broke. What it returns may be shown: see identity.Redact.
-func asError(err error) *identity.Error {
+func AsError(err error) *identity.Error {
 	var e *identity.Error
 	if errors.As(err, &e) {
-		if _, known := verdicts[e.Code]; known && e.Code != identity.CodeInternal {
+		if _, known := Problems[e.Code]; known && e.Code != identity.CodeInternal {
 			return e.Redacted()
 		}
 	}
@@ -92,30 +92,29 @@ func asError(err error) *identity.Error {
 }
 
 // fail answers with err, as a problem document or, where the route speaks OAuth, as RFC 6749 has it.
-func (a *API) fail(c *call, err error) {
-	e := asError(err)
-	v := verdicts[e.Code]
+func (a *API) fail(c *Call, err error) {
+	e := AsError(err)
+	v := Problems[e.Code]
 	a.metrics.refused(e.Code)
 	if e.Code == identity.CodeInternal {
-		a.logger.Error("request broke", "request", string(c.id), "route", c.route.pattern(), "error", err)
+		a.Logger.Error("request broke", "request", string(c.id), "route", c.route.pattern(), "error", err)
 	}
 	response := &c.ctx.Response
-	keep := retainHeaders(response)
-	response.Reset()
-	keep.restore(response)
+	resetForError(response)
+	c.showIndex()
 	c.showID()
 	if c.origin != nil {
-		c.ctx.SetUserValue(failureKey, e.Code)
+		c.origin.reply.code = e.Code
 	}
 	switch {
 	case e.Code != identity.CodeUnauthenticated:
 	case c.provesInForm():
-		v.status = fasthttp.StatusBadRequest
+		v.Status = fasthttp.StatusBadRequest
 	case len(response.Header.Peek(fasthttp.HeaderWWWAuthenticate)) == 0:
 		response.Header.Set(fasthttp.HeaderWWWAuthenticate, c.route.challenge(c))
 	}
-	response.SetStatusCode(v.status)
-	if v.status == fasthttp.StatusServiceUnavailable {
+	response.SetStatusCode(v.Status)
+	if v.Status == fasthttp.StatusServiceUnavailable {
 		response.Header.Set(fasthttp.HeaderRetryAfter, "1")
 	}
 	if c.speaksOAuth() {
@@ -123,22 +122,22 @@ func (a *API) fail(c *call, err error) {
 		return
 	}
 	problem := wire.Problem{
-		Type: wire.ProblemType + string(e.Code), Title: v.title, Status: v.status,
+		Type: wire.ProblemType + string(e.Code), Title: v.Title, Status: v.Status,
 		Detail: e.Message, Instance: string(c.id), Hint: e.Hint, Errors: e.Fields,
 		PolicyID: e.Policy, ApprovalID: e.Approval,
 	}
 	response.Header.SetContentType(wire.ContentTypeProblem)
 	response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
-	response.SetBodyRaw(encodeJSON(problem))
+	response.SetBodyRaw(EncodeJSON(problem))
 }
 
-func (a *API) failOAuth(c *call, err error, e *identity.Error, v verdict) {
-	name := v.oauth
-	var refusal *oauthRefusal
+func (a *API) failOAuth(c *Call, err error, e *identity.Error, v problem) {
+	name := v.OAuth
+	var refusal *OAuthRefusal
 	if errors.As(err, &refusal) {
 		name = refusal.name
 	}
-	status := v.status
+	status := v.Status
 	// RFC 6749 section 5.2: every refusal of a grant is a 400; only a failed client authentication is a 401.
 	if c.route.Kind == KindOAuth && (status == fasthttp.StatusForbidden || status == fasthttp.StatusConflict || status == fasthttp.StatusNotFound) {
 		status = fasthttp.StatusBadRequest
@@ -151,13 +150,13 @@ func (a *API) failOAuth(c *call, err error, e *identity.Error, v verdict) {
 		description += "; " + e.Hint
 	}
 	response := &c.ctx.Response
-	noStore(response, status)
-	response.SetBodyRaw(encodeJSON(wire.OAuthError{Error: name, Description: oauthText(description), ApprovalID: e.Approval}))
+	NoStore(response, status)
+	response.SetBodyRaw(EncodeJSON(wire.OAuthError{Error: name, Description: OAuthText(description), ApprovalID: e.Approval}))
 }
 
-// oauthText holds a description to the characters of RFC 6749 section 5.2: visible ASCII and space, without
+// OAuthText holds a description to the characters of RFC 6749 section 5.2: visible ASCII and space, without
 // '"' and '\'.
-func oauthText(text string) string {
+func OAuthText(text string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '"':
@@ -169,48 +168,35 @@ func oauthText(text string) string {
 	}, text)
 }
 
-// retained are headers that an error answer keeps of what the handler had already set.
-type retained struct{ index, challenge, allow, codings, limit, remaining, reset, retry, nonce string }
-
-func retainHeaders(r *fasthttp.Response) retained {
-	get := func(name string) string { return string(r.Header.Peek(name)) }
-	return retained{
-		index: get(wire.HeaderIndex), challenge: get(fasthttp.HeaderWWWAuthenticate), allow: get(fasthttp.HeaderAllow),
-		codings: get(fasthttp.HeaderAcceptEncoding),
-		limit:   get(wire.HeaderRateLimit), remaining: get(wire.HeaderRateRemaining), reset: get(wire.HeaderRateReset),
-		retry: get(fasthttp.HeaderRetryAfter), nonce: get(wire.HeaderDPoPNonce),
-	}
-}
-
-func (k retained) restore(r *fasthttp.Response) {
-	set := func(name, value string) {
-		if value != "" {
-			r.Header.Set(name, value)
+// resetForError discards a response, except for the headers that also belong to an error.
+func resetForError(r *fasthttp.Response) {
+	var kept []header
+	for _, name := range []string{
+		fasthttp.HeaderWWWAuthenticate, fasthttp.HeaderAllow, fasthttp.HeaderAcceptEncoding, fasthttp.HeaderRetryAfter,
+		wire.HeaderRateLimit, wire.HeaderRateRemaining, wire.HeaderRateReset, wire.HeaderDPoPNonce,
+	} {
+		if value := r.Header.Peek(name); len(value) > 0 {
+			kept = append(kept, header{name, string(value)})
 		}
 	}
-	set(wire.HeaderIndex, k.index)
-	set(fasthttp.HeaderWWWAuthenticate, k.challenge)
-	set(fasthttp.HeaderAllow, k.allow)
-	set(fasthttp.HeaderAcceptEncoding, k.codings)
-	set(wire.HeaderRateLimit, k.limit)
-	set(wire.HeaderRateRemaining, k.remaining)
-	set(wire.HeaderRateReset, k.reset)
-	set(fasthttp.HeaderRetryAfter, k.retry)
-	set(wire.HeaderDPoPNonce, k.nonce)
+	r.Reset()
+	for _, h := range kept {
+		r.Header.Set(h.name, h.value)
+	}
 }
 
 // Errors that several handlers share.
 
-func notFound(kind, id string) *identity.Error {
+func NotFound(kind, id string) *identity.Error {
 	return identity.Errorf(identity.CodeNotFound, "there is no %s %q", kind, id)
 }
 
-func invalidParameter(name, format string, args ...any) *identity.Error {
+func InvalidParameter(name, format string, args ...any) *identity.Error {
 	e := identity.Errorf(identity.CodeInvalid, "the parameter "+name+" "+format, args...)
 	return e
 }
 
-func invalidField(pointer, format string, args ...any) *identity.Error {
+func InvalidField(pointer, format string, args ...any) *identity.Error {
 	e := identity.Errorf(identity.CodeInvalid, "the request body is not as it should be")
 	e.Fields = []identity.FieldError{{Pointer: pointer, Detail: identity.Errorf(identity.CodeInvalid, format, args...).Message}}
 	return e

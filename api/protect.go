@@ -23,8 +23,8 @@ type weakening struct {
 
 // protectPolicies refuses a write of a caller who is no admin where it would weaken a policy, or warns where the settings say
 // no more. A write that was compared with the object as it is applies to no other state of it.
-func (a *API) protectPolicies(c *call, body fsm.Body) (fsm.Body, error) {
-	if c.caller.token == nil || c.caller.token.Has(identity.RoleAdmin) {
+func (a *API) protectPolicies(c *Call, body fsm.Body) (fsm.Body, error) {
+	if c.caller.Token == nil || c.caller.Token.Has(identity.RoleAdmin) {
 		return body, nil
 	}
 	view := a.FSM.View()
@@ -37,14 +37,14 @@ func (a *API) protectPolicies(c *call, body fsm.Body) (fsm.Body, error) {
 	}
 	warning := fmt.Sprintf("policy %q forbids less than before this write; to have such writes refused: deputy cluster settings set --protect-policies", found.policy.ID)
 	c.ctx.Response.Header.Set(wire.HeaderWarning, warning)
-	a.logger.Warn("a policy forbids less after a write by a caller who is no admin", "request", string(c.id), "policy", found.policy.ID, "object", found.what, "by", c.caller.id())
+	a.Logger.Warn("a policy forbids less after a write by a caller who is no admin", "request", string(c.id), "policy", found.policy.ID, "object", found.what, "by", c.caller.ID())
 	return body, nil
 }
 
-// refusesToWeaken reports whether protectPolicies would refuse the write in this node's view. The node that was asked denies
+// RefusesToWeaken reports whether protectPolicies would refuse the write in this node's view. The node that was asked denies
 // what a deletion ends before the leader decides, and must not where there will be none.
-func (a *API) refusesToWeaken(c *call, body fsm.Body) bool {
-	if c.caller.token == nil || c.caller.token.Has(identity.RoleAdmin) || !c.view.Settings().ProtectPolicies {
+func (a *API) RefusesToWeaken(c *Call, body fsm.Body) bool {
+	if c.caller.Token == nil || c.caller.Token.Has(identity.RoleAdmin) || !c.view.Settings().ProtectPolicies {
 		return false
 	}
 	found, _ := a.weakened(c.view, body)

@@ -171,7 +171,7 @@ func TestChecksOfToolCallsAreRecordedLikeIntrospections(t *testing.T) {
 func (p *guarded) bound(key *signer) string {
 	p.n.t.Helper()
 	form := exchangeForm(p.delegation.ID, typeDelegation, nil)
-	return ok[wire.Token](p.n.send("POST", tokenPath, form, p.inbox, proven(key.proof(p.g, key.nonce(p.n, form, p.inbox), nil))), 200).AccessToken
+	return ok[wire.Token](p.n.send("POST", TokenPath, form, p.inbox, proven(key.proof(p.g, key.nonce(p.n, form, p.inbox), nil))), 200).AccessToken
 }
 
 // comeFrom has the connections of the node's client come from an address.

@@ -27,8 +27,8 @@ type keySets struct {
 	missing error // why a published set could not be had, if one could not
 }
 
-// add puts a set beside the others. One that can't be had is left out and noted.
-func (a *API) add(k *keySets, registered string, published outbound.Source) error {
+// addKeys puts a set beside the others. One that can't be had is left out and noted.
+func (a *API) addKeys(k *keySets, registered string, published outbound.Source) error {
 	set, document := (*proofs.Keys)(nil), outbound.Document[*proofs.Keys]{}
 	if registered != "" {
 		var err error
@@ -49,11 +49,11 @@ func (a *API) add(k *keySets, registered string, published outbound.Source) erro
 	return nil
 }
 
-// verify has the sets judge something that was signed. Where none of them has the key, those that are published are asked
+// verifyWithKeys has the sets judge something that was signed. Where none of them has the key, those that are published are asked
 // for once more: the owner may have made a new one. A key that is not known is only unknown where all sets could be had.
-func (a *API) verify(k *keySets, by func(sets []*proofs.Keys) error) error {
+func (a *API) verifyWithKeys(k *keySets, by func(sets []*proofs.Keys) error) error {
 	err := by(k.sets)
-	if proofs.ReasonOf(err) == proofs.ReasonUnknownKey && a.renew(k) {
+	if proofs.ReasonOf(err) == proofs.ReasonUnknownKey && a.renewKeys(k) {
 		err = by(k.sets)
 	}
 	switch proofs.ReasonOf(err) {
@@ -65,8 +65,8 @@ func (a *API) verify(k *keySets, by func(sets []*proofs.Keys) error) error {
 	return err
 }
 
-// renew reports whether any of the published sets is another one now.
-func (a *API) renew(k *keySets) (changed bool) {
+// renewKeys reports whether any of the published sets is another one now.
+func (a *API) renewKeys(k *keySets) (changed bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), keysWait)
 	defer cancel()
 	for i, source := range k.sources {

@@ -21,16 +21,16 @@ func TestErrorsRepeatNoSecretFromAnyPartOfTheRequest(t *testing.T) {
 	} {
 		quoted := url.PathEscape(s)
 		for _, request := range []struct{ method, target, body, media, authorization string }{
-			{"POST", "/api/v1/revocations", `{"session_id":"` + s + `"}`, contentTypeJSON, ""},
-			{"POST", "/api/v1/revocations", `{"` + s + `":1}`, contentTypeJSON, ""},
-			{"POST", "/api/v1/sessions", `{"agent_id":"` + s + `"}`, contentTypeJSON, ""},
-			{"POST", "/api/v1/bulk", `{"delegations":[{"agent_id":"` + s + `","principal_id":"u","scopes":["x"],"duration_seconds":60}]}`, contentTypeJSON, ""},
+			{"POST", "/api/v1/revocations", `{"session_id":"` + s + `"}`, ContentTypeJSON, ""},
+			{"POST", "/api/v1/revocations", `{"` + s + `":1}`, ContentTypeJSON, ""},
+			{"POST", "/api/v1/sessions", `{"agent_id":"` + s + `"}`, ContentTypeJSON, ""},
+			{"POST", "/api/v1/bulk", `{"delegations":[{"agent_id":"` + s + `","principal_id":"u","scopes":["x"],"duration_seconds":60}]}`, ContentTypeJSON, ""},
 			{"GET", "/api/v1/agents/" + quoted, "", "", ""},
 			{"GET", "/api/v1/agents?limit=" + url.QueryEscape(s), "", "", ""},
 			{"GET", "/api/v1/agents?" + url.QueryEscape(s) + "=1", "", "", ""},
 			{"POST", "/api/v1/agents", `{}`, s, ""},
-			{"POST", "/oauth2/token", "grant_type=" + url.QueryEscape(s), mediaForm, ""},
-			{"POST", "/oauth2/token", "grant_type=client_credentials", mediaForm, s},
+			{"POST", "/oauth2/token", "grant_type=" + url.QueryEscape(s), MediaForm, ""},
+			{"POST", "/oauth2/token", "grant_type=client_credentials", MediaForm, s},
 		} {
 			options := []option{contentType(request.media)}
 			if request.authorization != "" {

@@ -1,9 +1,7 @@
 package api
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -11,7 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/audit"
@@ -40,7 +37,7 @@ func TestDraftIsReplayedOverTheTrail(t *testing.T) {
 	one, other := l.g.nodes[0], l.g.nodes[1]
 	gmail := basic("gmail", l.application)
 	mint := func(n *node, scope string) wire.Token {
-		return ok[wire.Token](n.send("POST", tokenPath, exchangeForm(l.delegation.ID, typeDelegation, url.Values{"scope": {scope}, "trigger_reason": {"asked for " + scope}}), l.inbox), 200)
+		return ok[wire.Token](n.send("POST", TokenPath, exchangeForm(l.delegation.ID, typeDelegation, url.Values{"scope": {scope}, "trigger_reason": {"asked for " + scope}}), l.inbox), 200)
 	}
 	var parent wire.Token
 	for i := range 6 {
@@ -228,7 +225,7 @@ func TestReplayAgreesWithEnforcement(t *testing.T) {
 	}
 	sessions := map[string]url.Values{}
 	for _, form := range requests {
-		sessions[ok[wire.Token](n.send("POST", tokenPath, form, l.inbox), 200).SessionID] = form
+		sessions[ok[wire.Token](n.send("POST", TokenPath, form, l.inbox), 200).SessionID] = form
 	}
 	conditions := []string{
 		`when { context.requested_scopes.contains("gmail.draft") }`, `unless { context.requested_scopes.contains("gmail.read") }`,
@@ -244,7 +241,7 @@ func TestReplayAgreesWithEnforcement(t *testing.T) {
 		l.g.setUp(t, fsm.PutPolicy{Policy: identity.Policy{ID: d.ID, Text: d.Text, Mode: identity.PolicyEnforce}})
 		denied := int64(0)
 		for _, form := range sessions {
-			if n.send("POST", tokenPath, form, l.inbox).Status != 200 {
+			if n.send("POST", TokenPath, form, l.inbox).Status != 200 {
 				denied++
 			}
 		}
@@ -267,27 +264,4 @@ func TestReplayHoldsToFreshness(t *testing.T) {
 	ok[wire.Replay](n.send("POST", "/api/v1/policies/simulate", body), 200)
 	n.stale = true
 	n.send("POST", "/api/v1/policies/simulate", body).refused(identity.CodeNotFresh)
-}
-
-// While records are decided again the call is of their time and place; afterwards it is of its own, for whatever is still
-// to be said of it.
-func TestCallIsItsOwnAgainAfterAReplay(t *testing.T) {
-	g, secret, session := newDocuments(t)
-	n := g.nodes[0]
-	require.True(t, n.decides(fmt.Sprintf(`{"type":"session","id":%q}`, session), "CallTool", `"resource":{"type":"tool","id":"list"},"context":{"source_ip":"203.0.113.7"}`, basic("records", secret)).Decision)
-	g.advance(time.Minute)
-	c := n.api.calls.get()
-	defer n.api.calls.put(c)
-	c.api, c.ctx, c.route, c.caller = n.api, new(fasthttp.RequestCtx), &Route{Kind: KindRead}, caller{token: &identity.APIToken{Roles: []identity.Role{identity.RoleAuditor}}}
-	n.api.look(c)
-	now := c.now
-	c.source = netip.MustParseAddr("192.0.2.1")
-	var s simulation
-	s.Policies, s.Replay = []wire.PolicyRequest{draft("nothing", `when { context.chain_depth > 7 }`)}, &wire.ReplayRequest{SinceSeconds: 3600}
-	require.NoError(t, n.api.replayTrail(c, &s))
-	var answer wire.Replay
-	require.NoError(t, json.Unmarshal(c.ctx.Response.Body(), &answer))
-	require.EqualValues(t, 2, answer.Allowed)
-	require.Equal(t, now, c.now)
-	require.Equal(t, "192.0.2.1", c.source.String())
 }

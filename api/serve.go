@@ -28,14 +28,17 @@ func (a *API) serve(route *Route) fasthttp.RequestHandler {
 		c := a.calls.get()
 		c.api, c.ctx, c.route = a, ctx, route
 		c.origin, _ = ctx.UserValue(forwardedKey).(*envelope)
-		a.look(c)
+		a.ReadState(c)
 		c.setID(c.now)
-		a.guarded(c, (*API).answerWhole)
+		a.guarded(c, a.serveComplete)
 		a.noteHits(c)
+		if c.origin != nil {
+			c.leaveReply()
+		}
 		if route.Open {
 			ctx.Response.Header.Set(fasthttp.HeaderAccessControlAllowOrigin, "*")
 		}
-		if ctx.ConnRequestNum() == 1 && c.caller.id() != "" {
+		if ctx.ConnRequestNum() == 1 && c.caller.ID() != "" {
 			ctx.SetUserValue(provenKey, true)
 		}
 		counted.served(ctx.Response.StatusCode(), time.Since(started))
@@ -45,21 +48,23 @@ func (a *API) serve(route *Route) fasthttp.RequestHandler {
 
 // guarded runs the request and turns a panic into a 500: one bad request must not end the node. The stack is
 // logged without a byte of the request.
-func (a *API) guarded(c *call, run func(*API, *call) error) {
+func (a *API) guarded(c *Call, run func(*Call) error) {
 	defer func() {
 		if broken := recover(); broken != nil {
-			a.logger.Error("handler panicked", "request", string(c.id), "route", c.route.pattern(),
+			a.Logger.Error("handler panicked", "request", string(c.id), "route", c.route.pattern(),
 				"panic", fmt.Sprintf("%T", broken), "message", panicText(broken), "stack", string(debug.Stack()))
 			a.fail(c, identity.Errorf(identity.CodeInternal, "handler panicked"))
 		}
 	}()
-	if err := run(a, c); err != nil {
+	if err := run(c); err != nil {
 		a.fail(c, err)
+		return
 	}
+	c.respond()
 }
 
-// answerWhole answers a request that has wholly arrived.
-func (a *API) answerWhole(c *call) error { return a.account(c, a.vouch(c, a.run(c))) }
+// serveComplete answers a request that has wholly arrived.
+func (a *API) serveComplete(c *Call) error { return a.recordOutcome(c, a.holdToLease(c, a.run(c))) }
 
 // panicText shows a panic's text only where it is one of ours or the runtime's, never a value that may hold
 // parts of a request.
@@ -78,7 +83,7 @@ func panicText(broken any) string {
 	return ""
 }
 
-func (a *API) run(c *call) error {
+func (a *API) run(c *Call) error {
 	c.source = a.sourceOf(c.ctx)
 	if err := checkFraming(&c.ctx.Request); err != nil {
 		c.ctx.SetConnectionClose()
@@ -96,13 +101,13 @@ func (a *API) run(c *call) error {
 	if c.origin != nil {
 		// Before the client is looked up: the view of a node that does not lead yet may lack what made, or
 		// deleted, the client's credential.
-		if !a.proposer.IsLeader() {
-			return errNoLeader()
+		if !a.Proposer.IsLeader() {
+			return ErrNoLeader()
 		}
-		a.look(c)
+		a.ReadState(c)
 	}
 	if c.route.Kind == KindRead || c.route.Kind == KindWrite || c.route.Kind == KindLead {
-		if err := a.authorize(c); err != nil {
+		if err := a.Authorize(c); err != nil {
 			return err
 		}
 	}
@@ -115,7 +120,7 @@ func (a *API) run(c *call) error {
 		if err := a.admit(c); err != nil {
 			return err
 		}
-		if _, err := a.reach(c); err != nil {
+		if _, err := a.reachIndex(c); err != nil {
 			return err
 		}
 	}
@@ -133,16 +138,16 @@ func (a *API) run(c *call) error {
 				return err
 			}
 		}
-		about := &stop{}
-		if c.route.stops != nil && c.origin == nil {
+		about := &Stop{}
+		if c.route.Stops != nil && c.origin == nil {
 			var err error
-			if about, err = c.route.stops(a, c); err != nil {
+			if about, err = c.route.Stops(c); err != nil {
 				return err
 			}
 		}
-		return a.writeStop(c, about, c.route.handler)
+		return a.WriteStop(c, about, c.route.Handler)
 	}
-	return c.route.handler(a, c)
+	return c.route.Handler(c)
 }
 
 // checkFraming refuses a request that has both Content-Length and Transfer-Encoding, which two servers in a
@@ -161,7 +166,7 @@ func checkFraming(r *fasthttp.Request) error {
 
 func hasHeaderLine(raw []byte, name string) bool {
 	for line := range bytes.Lines(raw) {
-		if field, _, ok := bytes.Cut(line, []byte{':'}); ok && equalFold(bytes.TrimSpace(field), name) {
+		if field, _, ok := bytes.Cut(line, []byte{':'}); ok && EqualFold(bytes.TrimSpace(field), name) {
 			return true
 		}
 	}
@@ -170,9 +175,9 @@ func hasHeaderLine(raw []byte, name string) bool {
 
 // checkCoding refuses a body that is compressed, as none is unpacked here (RFC 9110 section 15.5.16). Some clients name the
 // character set in this header.
-func (c *call) checkCoding() error {
+func (c *Call) checkCoding() error {
 	coding := c.ctx.Request.Header.ContentEncoding()
-	if len(coding) == 0 || equalFold(coding, "identity") || equalFold(coding, "utf-8") {
+	if len(coding) == 0 || EqualFold(coding, "identity") || EqualFold(coding, "utf-8") {
 		return nil
 	}
 	c.ctx.Response.Header.Set(fasthttp.HeaderAcceptEncoding, "identity")
@@ -194,7 +199,7 @@ func (a *API) refuseUnparsed(ctx *fasthttp.RequestCtx, err error) {
 		refusal = identity.Errorf(identity.CodeRequestTimeout, "the request took too long to arrive")
 	}
 	c := a.calls.get()
-	c.api, c.ctx, c.route, c.now = a, ctx, &routeUnparsed, a.now()
+	c.api, c.ctx, c.route, c.now = a, ctx, &routeUnparsed, a.Now()
 	c.setID(c.now)
 	a.fail(c, refusal)
 	a.metrics.of(c.route).served(ctx.Response.StatusCode(), 0)
@@ -203,21 +208,21 @@ func (a *API) refuseUnparsed(ctx *fasthttp.RequestCtx, err error) {
 
 // Routes that answer where no route matches.
 var (
-	routeOptions          = Route{Method: "OPTIONS", Path: "*", Name: "options", Kind: KindPublic, handler: answerOptions}
-	routePreflight        = Route{Method: "OPTIONS", Path: "*", Name: "preflight", Kind: KindPublic, Open: true, handler: answerPreflight}
-	routeNotFound         = Route{Method: "*", Path: "not-found", Name: "notFound", Kind: KindPublic, handler: answerNotFound}
-	routeMethodNotAllowed = Route{Method: "*", Path: "method-not-allowed", Name: "methodNotAllowed", Kind: KindPublic, handler: answerMethodNotAllowed}
+	routeOptions          = Route{Method: "OPTIONS", Path: "*", Name: "options", Kind: KindPublic, Handler: answerOptions}
+	routePreflight        = Route{Method: "OPTIONS", Path: "*", Name: "preflight", Kind: KindPublic, Open: true, Handler: answerPreflight}
+	routeNotFound         = Route{Method: "*", Path: "not-found", Name: "notFound", Kind: KindPublic, Handler: answerNotFound}
+	routeMethodNotAllowed = Route{Method: "*", Path: "method-not-allowed", Name: "methodNotAllowed", Kind: KindPublic, Handler: answerMethodNotAllowed}
 	routeUnparsed         = Route{Method: "*", Path: "unparsed", Name: "unparsed", Kind: KindPublic}
 )
 
-func answerOptions(_ *API, c *call) error {
+func answerOptions(c *Call) error {
 	c.ctx.Response.SetStatusCode(fasthttp.StatusNoContent)
 	return nil
 }
 
 // answerPreflight lets a page of any origin read what is open. MCP clients send a header of their own, which browsers ask about
 // first.
-func answerPreflight(_ *API, c *call) error {
+func answerPreflight(c *Call) error {
 	h := &c.ctx.Response.Header
 	h.Set(fasthttp.HeaderAllow, "GET, HEAD, OPTIONS")
 	h.Set(fasthttp.HeaderAccessControlAllowMethods, "GET, HEAD")
@@ -227,11 +232,11 @@ func answerPreflight(_ *API, c *call) error {
 	return nil
 }
 
-func answerNotFound(_ *API, c *call) error {
+func answerNotFound(c *Call) error {
 	return identity.Errorf(identity.CodeNotFound, "there is nothing at this path").WithHint("GET /openapi.json lists what there is")
 }
 
-func answerMethodNotAllowed(_ *API, c *call) error {
+func answerMethodNotAllowed(c *Call) error {
 	allow := c.ctx.Response.Header.Peek(fasthttp.HeaderAllow)
 	return identity.Errorf(identity.CodeMethodNotAllowed, "this path takes only %s", allow)
 }

@@ -331,12 +331,12 @@ func TestWhoWasDeletedMeanwhileIsToldNothing(t *testing.T) {
 func TestQuestionsToOtherNodesAreBounded(t *testing.T) {
 	g, _, _ := newInbox(t, 1)
 	n := g.nodes[0]
-	n.api.asking.fill("", maxAsking)
+	n.api.Quotas.Gathering.fill("", maxAsking)
 	n.send("GET", sessionsPath, nil).refused(identity.CodeOverloaded)
 	n.send("GET", sessionsPath+"/"+identity.NewID(identity.PrefixSession, 1, [10]byte{}), nil).refused(identity.CodeOverloaded)
 	n.send("DELETE", sessionsPath+"?agent=inbox-assistant&dry_run=true", nil).refused(identity.CodeOverloaded)
 	ok[wire.SessionsEnded](n.send("DELETE", sessionsPath+"?agent=inbox-assistant", nil), 200)
-	n.api.asking.leave("")
+	n.api.Quotas.Gathering.Leave("")
 	ok[wire.SessionList](n.send("GET", sessionsPath, nil), 200)
-	require.EqualValues(t, maxAsking-1, n.api.asking.taken(), "who has asked leaves")
+	require.EqualValues(t, maxAsking-1, n.api.Quotas.Gathering.taken(), "who has asked leaves")
 }

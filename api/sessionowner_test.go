@@ -108,23 +108,23 @@ func TestStoppedAgentsCredentialsOpenNothing(t *testing.T) {
 	secret := ok[wire.Agent](n.send("POST", "/api/v1/agents?credentials=secret", articleAgent), 201).Credential.Secret
 	own := basic("support-triage-agent", secret)
 	ask := `{"agent_id":"support-triage-agent","trigger_reason":"please"}`
-	asked := ok[wire.Approval](n.send("POST", approvalsPath, ask, own), 201)
+	asked := ok[wire.Approval](n.send("POST", ApprovalsPath, ask, own), 201)
 	runtime := token("dpt_runtime")
 	g.addToken(t, "dpt_runtime", identity.APIToken{Name: "r", Roles: []identity.Role{identity.RoleRuntime}, Agents: []string{identity.AnyAgent}})
 
 	waited := make(chan answer, 1)
-	go func() { waited <- n.send("GET", approvalsPath+"/"+asked.ID+"?wait_seconds=30", nil, own) }()
-	require.Eventually(t, func() bool { return n.api.polling.taken() == 1 }, 5*time.Second, time.Millisecond)
+	go func() { waited <- n.send("GET", ApprovalsPath+"/"+asked.ID+"?wait_seconds=30", nil, own) }()
+	require.Eventually(t, func() bool { return n.api.Quotas.Polling.taken() == 1 }, 5*time.Second, time.Millisecond)
 	ok[wire.Kill](n.send("POST", "/api/v1/agents/support-triage-agent/revoke", nil), 200)
 	(<-waited).refused(identity.CodeAgentSuspended)
 
-	n.send("POST", approvalsPath, ask, own).refused(identity.CodeAgentSuspended)
-	n.send("POST", approvalsPath, ask, runtime).refused(identity.CodeAgentSuspended)
-	n.send("GET", approvalsPath+"/"+asked.ID, nil, own).refused(identity.CodeAgentSuspended)
-	n.send("POST", approvalsPath+"/"+asked.ID+"/consume", wire.ApprovalUse{Binding: asked.Binding}, own).refused(identity.CodeAgentSuspended)
+	n.send("POST", ApprovalsPath, ask, own).refused(identity.CodeAgentSuspended)
+	n.send("POST", ApprovalsPath, ask, runtime).refused(identity.CodeAgentSuspended)
+	n.send("GET", ApprovalsPath+"/"+asked.ID, nil, own).refused(identity.CodeAgentSuspended)
+	n.send("POST", ApprovalsPath+"/"+asked.ID+"/consume", wire.ApprovalUse{Binding: asked.Binding}, own).refused(identity.CodeAgentSuspended)
 	n.send("POST", sessionsPath, `{"agent_id":"support-triage-agent"}`, own).refused(identity.CodeAgentSuspended)
 	n.send("POST", "/oauth2/token", grantForm, own).refusedOAuth(400, "unauthorized_client")
-	n.send("POST", backchannelPath, url.Values{"binding_message": {"please"}}, own).refusedOAuth(400, "unauthorized_client")
+	n.send("POST", BackchannelPath, url.Values{"binding_message": {"please"}}, own).refusedOAuth(400, "unauthorized_client")
 	ok[wire.AgentStatus](n.send("POST", "/api/v1/agents/support-triage-agent/lifecycle/activate", nil), 200)
-	ok[wire.Approval](n.send("POST", approvalsPath, ask, own), 201)
+	ok[wire.Approval](n.send("POST", ApprovalsPath, ask, own), 201)
 }

@@ -105,7 +105,7 @@ func asserted(form url.Values, assertion string) url.Values {
 
 // proof is a good DPoP proof for the token endpoint, but for changes.
 func (s *signer) proof(g *group, nonce string, changes claimSet) string {
-	claims := claimSet{"htm": "POST", "htu": testIssuer + tokenPath, "iat": g.time().Unix(), "jti": jti()}
+	claims := claimSet{"htm": "POST", "htu": testIssuer + TokenPath, "iat": g.time().Unix(), "jti": jti()}
 	if nonce != "" {
 		claims["nonce"] = nonce
 	}
@@ -120,7 +120,7 @@ func proven(proof string) option {
 // nonce asks a node for one, as a client does: by a proof without any.
 func (s *signer) nonce(n *node, form url.Values, who option) string {
 	n.t.Helper()
-	a := n.send("POST", tokenPath, form, who, proven(s.proof(n.group, "", nil)))
+	a := n.send("POST", TokenPath, form, who, proven(s.proof(n.group, "", nil)))
 	a.refusedOAuth(400, "use_dpop_nonce")
 	require.NotEmpty(n.t, a.Header.Get(wire.HeaderDPoPNonce))
 	return a.Header.Get(wire.HeaderDPoPNonce)
@@ -157,7 +157,7 @@ func documentServer(t *testing.T, documents map[string]func() []byte) (url strin
 			w.WriteHeader(http.StatusNotFound)
 			return
 		}
-		w.Header().Set("Content-Type", contentTypeJSON)
+		w.Header().Set("Content-Type", ContentTypeJSON)
 		_, _ = w.Write(document())
 	}))
 	t.Cleanup(s.Close)

@@ -21,7 +21,7 @@ import (
 
 const snapshots = "/api/v1/cluster/snapshot"
 
-func octets(r *http.Request) { r.Header.Set("Content-Type", mediaBinary) }
+func octets(r *http.Request) { r.Header.Set("Content-Type", MediaBinary) }
 
 // chunked hides how long a body is.
 func chunked(r *http.Request) { r.ContentLength = -1 }
@@ -38,13 +38,13 @@ func TestBackupIsRestoredAtAnotherCluster(t *testing.T) {
 	g.setUp(t, fsm.DeleteAPIToken{ID: first.ID})
 	a := n.send("GET", snapshots, nil, token("dpt_second"))
 	require.Equal(t, 200, a.Status, "%s", a.Body)
-	require.Equal(t, mediaBinary, a.Header.Get("Content-Type"))
+	require.Equal(t, MediaBinary, a.Header.Get("Content-Type"))
 	require.Equal(t, "no-store", a.Header.Get("Cache-Control"))
 	require.NotEmpty(t, a.Header.Get(wire.HeaderIndex))
 	info, err := fsm.InspectBackup(bytes.NewReader(a.Body))
 	require.NoError(t, err)
 	require.Equal(t, n.fsm.Applied(), info.Index)
-	require.Zero(t, n.api.backups.n.Load())
+	require.Zero(t, n.api.Quotas.Backups.n.Load())
 
 	for name, how := range map[string]option{"of a known length": octets, "in chunks": func(r *http.Request) { octets(r); chunked(r) }} {
 		t.Run(name, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestBackupIsRestoredAtAnotherCluster(t *testing.T) {
 			leader.send("GET", "/api/v1/api-tokens", nil, token("dpt_second")).refused(identity.CodeUnauthenticated) // perhaps deleted since
 			require.Equal(t, "inbox-assistant", ok[wire.Agent](leader.send("GET", "/api/v1/agents/inbox-assistant", nil), 200).ID)
 			leader.send("POST", "/api/v1/sessions", `{"agent_id":"inbox-assistant"}`).refused(identity.CodeMintingClosed)
-			require.Zero(t, leader.api.restores.n.Load())
+			require.Zero(t, leader.api.Quotas.Restores.n.Load())
 		})
 	}
 }
@@ -84,9 +84,9 @@ func TestRestoreIsRefusedForWhatIsNoBackup(t *testing.T) {
 func TestOneRestoreAtATime(t *testing.T) {
 	t.Parallel()
 	n := newGroup(t, 1).nodes[0]
-	n.api.restores.n.Store(1)
+	n.api.Quotas.Restores.n.Store(1)
 	n.send("POST", snapshots, "x", octets).refused(identity.CodeConflict)
-	n.api.backups.n.Store(maxBackups)
+	n.api.Quotas.Backups.n.Store(maxBackups)
 	n.send("GET", snapshots, nil).refused(identity.CodeOverloaded)
 }
 
@@ -105,7 +105,7 @@ func TestBackupThatNobodyReadsEnds(t *testing.T) {
 	n := newGroup(t, 1).nodes[0]
 	for range 3 * maxBackups {
 		require.Equal(t, 200, n.send("HEAD", snapshots, nil).Status)
-		require.Eventually(t, func() bool { return n.api.backups.n.Load() == 0 }, 5*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return n.api.Quotas.Backups.n.Load() == 0 }, 5*time.Second, time.Millisecond)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestBackupThatBreaksOffIsNotTakenForWhole(t *testing.T) {
 	n := newGroup(t, 1).nodes[0]
 	broken := errors.New("the disk is gone")
 	n.server.http.Handler = func(ctx *fasthttp.RequestCtx) {
-		stream, err := n.api.backUp(ctx.Conn(), func(w io.Writer) (fsm.BackupInfo, error) {
+		stream, err := n.api.BackUp(ctx.Conn(), func(w io.Writer) (fsm.BackupInfo, error) {
 			_, err := w.Write(make([]byte, 3*backupPiece))
 			return fsm.BackupInfo{}, errors.Join(err, broken)
 		})
@@ -124,13 +124,13 @@ func TestBackupThatBreaksOffIsNotTakenForWhole(t *testing.T) {
 		}
 		ctx.SetBodyStream(stream, -1)
 	}
-	n.api.backups.enter(1)
+	n.api.Quotas.Backups.Enter(1)
 	response, err := n.client.Get("http://deputy.test/")
 	require.NoError(t, err)
 	defer response.Body.Close()
 	_, err = io.Copy(io.Discard, response.Body)
 	require.Error(t, err)
-	require.Eventually(t, func() bool { return n.api.backups.n.Load() == 0 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return n.api.Quotas.Backups.n.Load() == 0 }, 5*time.Second, time.Millisecond)
 	require.Contains(t, n.logs.String(), "the disk is gone")
 }
 
@@ -139,7 +139,7 @@ func TestClientThatGoesAwayEndsItsBackup(t *testing.T) {
 	n := newGroup(t, 1).nodes[0]
 	ended := make(chan error, 1)
 	n.server.http.Handler = func(ctx *fasthttp.RequestCtx) {
-		stream, err := n.api.backUp(ctx.Conn(), func(w io.Writer) (fsm.BackupInfo, error) {
+		stream, err := n.api.BackUp(ctx.Conn(), func(w io.Writer) (fsm.BackupInfo, error) {
 			var err error
 			for err == nil {
 				_, err = w.Write(make([]byte, backupPiece))
@@ -153,14 +153,14 @@ func TestClientThatGoesAwayEndsItsBackup(t *testing.T) {
 		}
 		ctx.SetBodyStream(stream, -1)
 	}
-	n.api.backups.enter(1)
+	n.api.Quotas.Backups.Enter(1)
 	response, err := n.client.Get("http://deputy.test/")
 	require.NoError(t, err)
 	_, err = io.ReadFull(response.Body, make([]byte, backupPiece))
 	require.NoError(t, err)
 	require.NoError(t, response.Body.Close())
 	require.ErrorIs(t, <-ended, io.ErrClosedPipe)
-	require.Eventually(t, func() bool { return n.api.backups.n.Load() == 0 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return n.api.Quotas.Backups.n.Load() == 0 }, 5*time.Second, time.Millisecond)
 	require.NotContains(t, n.logs.String(), "taking a backup")
 }
 

@@ -21,8 +21,8 @@ func (a *API) sourceOf(ctx *fasthttp.RequestCtx) netip.Addr {
 	if forwarded, ok := ctx.UserValue(forwardedKey).(*envelope); ok {
 		return forwarded.source
 	}
-	client := peerOf(ctx)
-	if len(a.TrustedProxies) == 0 || !a.trusted(client) {
+	client := PeerOf(ctx)
+	if len(a.TrustedProxies) == 0 || !a.TrustsProxy(client) {
 		return client
 	}
 	headers := ctx.Request.Header.PeekAll(fasthttp.HeaderXForwardedFor)
@@ -35,14 +35,14 @@ func (a *API) sourceOf(ctx *fasthttp.RequestCtx) netip.Addr {
 		return client
 	}
 	hops := bytes.Split(bytes.Join(headers, []byte{','}), []byte{','})
-	for i := len(hops) - 1; i >= 0 && a.trusted(client); i-- {
+	for i := len(hops) - 1; i >= 0 && a.TrustsProxy(client); i-- {
 		client = readHop(string(bytes.TrimSpace(hops[i])))
 	}
 	return client
 }
 
-// peerOf returns the address that the connection comes from: the client's or that of a proxy.
-func peerOf(ctx *fasthttp.RequestCtx) netip.Addr {
+// PeerOf returns the address that the connection comes from: the client's or that of a proxy.
+func PeerOf(ctx *fasthttp.RequestCtx) netip.Addr {
 	tcp, ok := ctx.RemoteAddr().(*net.TCPAddr)
 	if !ok {
 		return netip.Addr{}
@@ -64,8 +64,8 @@ func readHop(text string) netip.Addr {
 	return hop.Unmap().WithZone("") // a zone means something only at the machine that has the interface
 }
 
-// trusted reports whether an address is that of a configured proxy. An unknown one is not.
-func (a *API) trusted(peer netip.Addr) bool {
+// TrustsProxy reports whether an address is that of a configured proxy. An unknown one is not.
+func (a *API) TrustsProxy(peer netip.Addr) bool {
 	for _, prefix := range a.TrustedProxies {
 		if prefix.Contains(peer) {
 			return true

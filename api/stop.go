@@ -3,75 +3,74 @@ package api
 import (
 	"github.com/valyala/fasthttp"
 
-	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 )
 
-// stop is what a request is about to end, as far as the node that was asked can tell. That node denies it at
+// Stop is what a request is about to end, as far as the node that was asked can tell. That node denies it at
 // once, before it proposes or forwards anything; the leader, who decides, goes by its own state.
-type stop struct {
-	handles []identity.Handle
-	// keep is the command to be kept where no majority can be had; nil: the request is refused then. Only what
+type Stop struct {
+	Handles []identity.Handle
+	// Keep is the command to be kept where no majority can be had; nil: the request is refused then. Only what
 	// stops something may be committed later without asking again whether the caller still may.
-	keep fsm.Body
-	// answer is what to say then, but for how far it has come; nil: an empty 200, as RFC 7009 has it.
-	answer stopAnswer
+	Keep fsm.Body
+	// Answer is what to say then, but for how far it has come; nil: an empty 200, as RFC 7009 has it.
+	Answer stopAnswer
 }
 
-// writeStop is write for what ends something.
-func (a *API) writeStop(c *call, s *stop, handler func(*API, *call) error) error {
-	if err := c.readWish(); err != nil {
+// WriteStop is write for what ends something.
+func (a *API) WriteStop(c *Call, s *Stop, handler func(*Call) error) error {
+	if err := c.readWaitOptions(); err != nil {
 		return err
 	}
 	if err := a.plan(c); err != nil {
 		return err
 	}
 	if c.origin != nil { // the node that was asked has denied it
-		return a.lead(c, handler)
+		return a.runAtLeader(c, handler)
 	}
-	about := s.handles
+	about := s.Handles
 	if c.conditional() { // whether anything is stopped, only the log knows
-		s = &stop{}
+		s = &Stop{}
 	}
-	c.account.handles = s.handles
+	c.Audit.handles = s.Handles
 	var said Denied
-	if len(s.handles) > 0 {
-		said = a.Denials.Deny(s.handles)
+	if len(s.Handles) > 0 {
+		said = a.Denials.Deny(s.Handles)
 		defer said.Release() // the log speaks for it, or nobody does and the entries run out
 	}
 	err := a.attempts(c, handler)
-	if err == nil && c.ctx.Response.StatusCode() < 300 {
-		c.account.handles = about
+	if err == nil && c.outcome.succeeded() {
+		c.Audit.handles = about
 	}
-	if code := identity.CodeOf(err); s.keep != nil && (code == identity.CodeNoLeader || code == identity.CodeOutcomeUnknown) {
-		return a.keep(c, s, said, err)
+	if code := identity.CodeOf(err); s.Keep != nil && (code == identity.CodeNoLeader || code == identity.CodeOutcomeUnknown) {
+		return a.keepStop(c, s, said, err)
 	}
-	if err == nil && c.command.wish.fenced {
-		err = a.tellDenied(c, said)
+	if err == nil && c.command.wait.fenced && said != nil && c.outcome.status == fasthttp.StatusOK && c.route.reportsProgress() {
+		c.outcome.denied = denyProgress(said)
 	}
 	return err
 }
 
-// keep takes a stop that no majority could be had for. The caller may be known from a state that is old: to stop
+// keepStop takes a stop that no majority could be had for. The caller may be known from a state that is old: to stop
 // something is the safe direction.
-func (a *API) keep(c *call, s *stop, said Denied, refusal error) error {
-	command := fsm.Command{ID: c.command.internal, Time: a.now(), By: c.caller.id(), Body: s.keep}
-	if err := a.Denials.Keep(command, s.handles); err != nil {
-		a.logger.Error("keeping a revocation that no majority could be had for", "request", string(c.id), "error", err)
+func (a *API) keepStop(c *Call, s *Stop, said Denied, refusal error) error {
+	command := fsm.Command{ID: c.command.internal, Time: a.Now(), By: c.caller.ID(), Body: s.Keep}
+	if err := a.Denials.Keep(command, s.Handles); err != nil {
+		a.Logger.Error("keeping a revocation that no majority could be had for", "request", string(c.id), "error", err)
 		return refusal
 	}
-	if c.command.wish.fenced {
-		c.ctx.Response.Header.Set(wire.HeaderFenced, "false")
+	c.outcome = outcome{}
+	if c.command.wait.fenced {
+		c.outcome.fence = fenceIncomplete
 	}
-	if s.answer == nil {
-		noStore(&c.ctx.Response, fasthttp.StatusOK)
-		return nil
+	if s.Answer == nil {
+		return c.Answer(fasthttp.StatusOK, nil)
 	}
-	progress := s.answer.Progress()
+	progress := s.Answer.Progress()
 	progress.Detail = "no majority can be reached; this node keeps it, denies it at every node that it reaches, and will commit it when a majority is back"
-	if said != nil && c.command.wish.fenced {
-		progress.Denied = heard(said)
+	if said != nil && c.command.wait.fenced {
+		c.outcome.denied = denyProgress(said)
 	}
-	return c.answer(fasthttp.StatusAccepted, s.answer)
+	return c.Answer(fasthttp.StatusAccepted, s.Answer)
 }

@@ -111,7 +111,7 @@ func (n *node) follow(query string, options ...option) *follower {
 		text, _ := io.ReadAll(response.Body)
 		require.Equal(n.t, http.StatusOK, response.StatusCode, "%s", text)
 	}
-	require.Equal(n.t, mediaEvents, response.Header.Get("Content-Type"))
+	require.Equal(n.t, MediaEvents, response.Header.Get("Content-Type"))
 	require.Equal(n.t, "no-store", response.Header.Get("Cache-Control"))
 	f := &follower{t: n.t, cancel: cancel, done: make(chan struct{}), have: map[identity.Handle]wire.RevokedHandle{}, moved: make(chan struct{})}
 	route, params, err := n.document.router.FindRoute(request)

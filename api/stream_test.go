@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
@@ -26,7 +28,7 @@ func revokeBody(handles []identity.Handle) fsm.Revoke {
 
 // quick has streams look around often.
 func quick(n *node) *node {
-	n.api.streams.heartbeat = 20 * time.Millisecond
+	n.api.Limits.StreamHeartbeat = 20 * time.Millisecond
 	return n
 }
 
@@ -203,16 +205,16 @@ func TestStreamsAreBounded(t *testing.T) {
 	g := newGroup(t, 1)
 	n := quick(g.nodes[0])
 	auditor := g.addToken(t, "dpt_auditor", identity.APIToken{Name: "a", Roles: []identity.Role{identity.RoleAuditor}})
-	require.True(t, n.api.streams.open.take("token "+auditor.ID, maxStreams/2, maxStreams))
+	require.True(t, n.api.Quotas.Streams.take("token "+auditor.ID, maxStreams/2, maxStreams))
 	a := n.send("GET", streamPath, nil, token("dpt_auditor"))
 	a.refused(identity.CodeOverloaded)
 	require.NotEmpty(t, a.Header.Get("Retry-After"))
 	others := n.follow("")
 	others.synced()
 
-	n.api.streams.open.fill("others", maxStreams/2-1)
+	n.api.Quotas.Streams.fill("others", maxStreams/2-1)
 	n.send("GET", streamPath, nil).refused(identity.CodeOverloaded)
-	n.api.streams.open.give("others", maxStreams/2-1)
+	n.api.Quotas.Streams.give("others", maxStreams/2-1)
 	require.EqualValues(t, 1, n.metric("deputy_api_streams", ""))
 	others.cancel()
 	<-others.done
@@ -220,7 +222,7 @@ func TestStreamsAreBounded(t *testing.T) {
 		g.revoke(t, "ses_a") // what is written next finds that nobody is there
 		return n.metric("deputy_api_streams", "") == 0
 	}, 10*time.Second, time.Millisecond)
-	require.Len(t, n.api.streams.open.of, 1, "who has left is not remembered")
+	require.Len(t, n.api.Quotas.Streams.of, 1, "who has left is not remembered")
 }
 
 func TestStreamThatNobodyReadsEnds(t *testing.T) {
@@ -334,23 +336,26 @@ func TestSnapshotOfAHundredThousandHandles(t *testing.T) {
 
 	// However large the set, a stream holds one event of it.
 	s := openStream(t, n)
-	piece, most := make([]byte, 4<<10), 0
-	for s.seen == 0 || len(s.unsent) > 0 {
-		_, err := s.Read(piece)
+	piece, most := make([]byte, 16<<20), 0 // a read takes all that the stream holds
+	for synced := false; !synced; {
+		size, err := s.Read(piece)
 		require.NoError(t, err)
-		most = max(most, cap(s.buffer))
+		most, synced = max(most, size), bytes.Contains(piece[:size], []byte("event: "+wire.EventSynced))
 	}
 	require.NoError(t, s.Close())
 	require.Less(t, most, 256<<10)
 }
 
-// openStream begins a stream that nobody but the test reads.
-func openStream(t testing.TB, n *node) *eventStream {
+// openStream begins a stream that only the test reads.
+func openStream(t testing.TB, n *node) io.ReadCloser {
 	t.Helper()
-	s := &eventStream{api: n.api, conn: discardConn{}, looked: time.Now(), timer: time.NewTimer(time.Hour)}
-	require.NoError(t, n.api.streams.enter(" "))
-	s.begin(0, false)
-	return s
+	ctx := new(fasthttp.RequestCtx)
+	ctx.Init2(discardConn{}, nil, false)
+	ctx.Request.SetRequestURI("/api/v1/revocations/stream")
+	ctx.Request.Header.Set("Authorization", "SSWS "+n.root)
+	n.api.Handler()(ctx)
+	require.Equal(t, 200, ctx.Response.StatusCode())
+	return ctx.Response.BodyStream().(io.ReadCloser)
 }
 
 // What one commit brings may be more than fits an event. Its index comes with the last part.
@@ -393,7 +398,7 @@ func (l narrow) Accept() (net.Conn, error) {
 func TestClientThatDoesNotReadIsHungUpOn(t *testing.T) {
 	g := newGroup(t, 1)
 	n := g.nodes[0]
-	n.api.streams.heartbeat, n.api.streams.stall = 20*time.Millisecond, 200*time.Millisecond
+	n.api.Limits.StreamHeartbeat, n.api.Limits.StreamStall = 20*time.Millisecond, 200*time.Millisecond
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	server := n.api.Server()
@@ -468,3 +473,5 @@ func TestFollowerThatFallsBehindIsToldSo(t *testing.T) {
 type discardConn struct{ net.Conn }
 
 func (discardConn) SetWriteDeadline(time.Time) error { return nil }
+
+func (discardConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }

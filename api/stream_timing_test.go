@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,7 +22,7 @@ func BenchmarkStreamFanOut(b *testing.B) {
 			last := []byte(`ses_over`)
 			var have atomic.Int64
 			var reading sync.WaitGroup
-			var open []*eventStream
+			var open []io.ReadCloser
 			for range followers {
 				s := openStream(b, n)
 				open = append(open, s)

@@ -37,8 +37,10 @@ type raised struct {
 	entries []revocation.Entry
 }
 
-func (s *stubCluster) Servers() []Server                       { return s.servers }
+func (s *stubCluster) Servers() []Server { return s.servers }
+
 func (s *stubCluster) JoinToken(secret string) (string, error) { return "dpj_" + secret, nil }
+
 func (s *stubCluster) TransferLeadership(_ context.Context, to string) error {
 	s.handed = to
 	s.handing++
@@ -51,7 +53,7 @@ func (s *stubCluster) RemoveMember(ctx context.Context, id, by string, o RemoveO
 }
 
 func (s *stubCluster) commitMember(ctx context.Context, by string, body fsm.Body) (*identity.Member, uint64, error) {
-	result, err := s.n.Propose(ctx, fsm.Command{Time: s.n.api.now(), By: by, Body: body})
+	result, err := s.n.Propose(ctx, fsm.Command{Time: s.n.api.Now(), By: by, Body: body})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -86,7 +88,7 @@ func (s *stubCluster) Restore(ctx context.Context, by string, backup io.Reader, 
 		return fsm.BackupInfo{}, identity.Errorf(identity.CodeInvalid, "this is no whole backup: %v", err)
 	}
 	return fsm.ReadBackup(bytes.NewReader(all), func(body fsm.Body) error {
-		result, err := s.n.Propose(ctx, fsm.Command{Time: s.n.api.now(), By: by, Body: body})
+		result, err := s.n.Propose(ctx, fsm.Command{Time: s.n.api.Now(), By: by, Body: body})
 		if err == nil && result.Err != nil {
 			return result.Err
 		}
@@ -111,7 +113,7 @@ func (s *stubCluster) Fence(ctx context.Context, index uint64, entries []revocat
 		return answer(ctx, s.n)
 	}
 	if !s.n.IsLeader() {
-		return Fence{}, errNoLeader()
+		return Fence{}, ErrNoLeader()
 	}
 	f := Fence{Done: true, Took: 3 * time.Millisecond}
 	for _, n := range s.n.group.nodes {

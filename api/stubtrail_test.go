@@ -16,7 +16,8 @@ import (
 type nodeKey struct{ ed25519.PrivateKey }
 
 func (k nodeKey) Sign(message []byte) []byte { return ed25519.Sign(k.PrivateKey, message) }
-func (k nodeKey) Public() ed25519.PublicKey  { return k.PrivateKey.Public().(ed25519.PublicKey) }
+
+func (k nodeKey) Public() ed25519.PublicKey { return k.PrivateKey.Public().(ed25519.PublicKey) }
 
 // openLog opens the real audit log of a node, in a folder that goes with the test.
 func openLog(t testing.TB, n *node) *audit.Log {

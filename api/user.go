@@ -4,48 +4,50 @@ import (
 	"errors"
 	"time"
 
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/outbound"
 	"github.com/deputy-id/deputy/proofs"
 )
 
-// user is who an ID token speaks of.
-type user struct {
+// User is who an ID token speaks of.
+type User struct {
+	assertion []byte // the text of an identity assertion grant; it ends with the request
 	Principal string
-	issuer    string // iss_… of who vouched for them
+	Issuer    string // iss_… of who vouched for them
 	token     *proofs.IDToken
-	grant     *proofs.IdentityGrant // of a user who is named by one in place of an ID token
+	Grant     *proofs.IdentityGrant // of a user who is named by one in place of an ID token
 }
 
 // caller has the audit trail tell a user's own doing from what was done on the word of their identity provider.
-func (u *user) caller() caller { return caller{user: u, credential: u.issuer} }
+func (u *User) caller() caller { return caller{User: u, Credential: u.Issuer} }
 
-// allows reports whether the agent may act for the user by this token (RFC 8693 section 4.4).
-func (u *user) allows(issuer, agent string) bool {
-	if u.grant != nil {
-		return u.grant.ClientID == agent
+// Allows reports whether the agent may act for the user by this token (RFC 8693 section 4.4).
+func (u *User) Allows(issuer, agent string) bool {
+	if u.Grant != nil {
+		return u.Grant.ClientID == agent
 	}
 	return u.token.MayAct == nil || u.token.MayAct.Allows(issuer, agent)
 }
 
-// proveUser verifies an ID token of a trusted issuer (OpenID Connect Core section 3.1.3.7). Refusals say why: whoever
+// ProveUser verifies an ID token of a trusted issuer (OpenID Connect Core section 3.1.3.7). Refusals say why: whoever
 // shows the token has it anyway, and has to mend something.
-func (a *API) proveUser(c *call, token []byte, nonce string) (user, error) {
+func (a *API) ProveUser(c *Call, token []byte, nonce string) (User, error) {
 	c.consulted = true
 	name, err := proofs.IDTokenIssuer(token)
 	if err != nil {
-		return user{}, badIDToken(err)
+		return User{}, badIDToken(err)
 	}
 	issuer, ok := c.view.TrustedIssuerByURL(name)
 	if !ok {
-		return user{}, identity.Errorf(identity.CodeSubjectInvalid, "the ID token is of an issuer that is not trusted").
+		return User{}, identity.Errorf(identity.CodeSubjectInvalid, "the ID token is of an issuer that is not trusted").
 			WithHint("an admin adds it with `deputy trusted-issuer add`")
 	}
 	keys, id := keySets{}, (*proofs.IDToken)(nil)
-	if err := a.add(&keys, issuer.Keys, sourceOf(issuer)); err != nil {
-		return user{}, err
+	if err := a.addKeys(&keys, issuer.Keys, sourceOf(issuer)); err != nil {
+		return User{}, err
 	}
-	err = a.verify(&keys, func(sets []*proofs.Keys) (err error) {
+	err = a.verifyWithKeys(&keys, func(sets []*proofs.Keys) (err error) {
 		rules := proofs.IDTokenRules{
 			Issuer: issuer.Issuer, Audiences: issuer.Clients, MaxAge: time.Duration(issuer.MaxAge) * time.Second, Nonce: nonce,
 		}
@@ -53,16 +55,16 @@ func (a *API) proveUser(c *call, token []byte, nonce string) (user, error) {
 		return err
 	})
 	if err != nil {
-		return user{}, badIDToken(err)
+		return User{}, badIDToken(err)
 	}
-	who := user{Principal: id.Subject, token: id, issuer: issuer.ID}
+	who := User{Principal: id.Subject, token: id, Issuer: issuer.ID}
 	if issuer.Principal == identity.ClaimEmail {
 		if who.Principal, err = id.VerifiedEmail(); err != nil {
-			return user{}, badIDToken(err)
+			return User{}, badIDToken(err)
 		}
 	}
 	if err := mayName(issuer, who.Principal); err != nil {
-		return user{}, err
+		return User{}, err
 	}
 	return who, nil
 }
@@ -93,4 +95,86 @@ func badIDToken(err error) error {
 		return err
 	}
 	return identity.Errorf(identity.CodeSubjectInvalid, "the ID token is not good: %s", refused.Detail)
+}
+
+// identifyUser reads `Authorization: Bearer <ID token>`. From another node it may be an identity assertion grant.
+func (c *Call) identifyUser() error {
+	scheme, token := Authorization(c.ctx)
+	if !EqualFold(scheme, "bearer") || len(token) == 0 {
+		return identity.Errorf(identity.CodeUnauthenticated, "the request has no ID token").
+			WithHint("send Authorization: Bearer <ID token of a trusted issuer>")
+	}
+	if _, err := proofs.IdentityGrantIssuer(token); err == nil && c.origin != nil {
+		return c.identifyGrantor()
+	}
+	who, err := c.api.ProveUser(c, token, "")
+	if err != nil {
+		var refusal *identity.Error
+		if errors.As(err, &refusal) && refusal.Code == identity.CodeSubjectInvalid {
+			return identity.Errorf(identity.CodeUnauthenticated, "%s", refusal.Message).WithHint("%s", refusal.Hint)
+		}
+		return err
+	}
+	c.caller = who.caller()
+	return nil
+}
+
+// ProveGrant verifies a grant for an agent, and finds the user that it names.
+func (a *API) ProveGrant(c *Call, assertion []byte, agent string) (User, error) {
+	c.consulted = true
+	name, err := proofs.IdentityGrantIssuer(assertion)
+	if err != nil {
+		return User{}, BadIdentityGrant(err)
+	}
+	issuer, ok := c.view.TrustedIssuerByURL(name)
+	if !ok || !issuer.IdentityGrants {
+		return User{}, BadIdentityGrant(&proofs.Error{Reason: proofs.ReasonIssuer, Detail: "its issuer is not trusted with such grants; an admin adds it with `deputy trusted-issuer add --identity-grants`"})
+	}
+	var keys keySets
+	if err := a.addKeys(&keys, issuer.Keys, sourceOf(issuer)); err != nil {
+		return User{}, err
+	}
+	who := User{Issuer: issuer.ID, assertion: assertion}
+	err = a.verifyWithKeys(&keys, func(sets []*proofs.Keys) (err error) {
+		rules := proofs.IdentityGrantRules{Issuer: issuer.Issuer, Audience: c.view.Settings().Issuer, ClientID: agent}
+		who.Grant, err = rules.Verify(assertion, c.now, sets[0])
+		return err
+	})
+	if err != nil {
+		return User{}, BadIdentityGrant(err)
+	}
+	who.Principal = who.Grant.Subject
+	if issuer.Principal == identity.ClaimEmail {
+		if who.Principal = who.Grant.Email; who.Principal == "" {
+			return User{}, BadIdentityGrant(&proofs.Error{Reason: proofs.ReasonSubject, Detail: `it has no verified "email", by which this issuer's users are named`})
+		}
+	}
+	if err := mayName(issuer, who.Principal); err != nil {
+		return User{}, err
+	}
+	return who, nil
+}
+
+// BadIdentityGrant is what RFC 7523 section 3.1 answers to an assertion that is not good.
+func BadIdentityGrant(err error) error {
+	var refused *proofs.Error
+	if !errors.As(err, &refused) {
+		return err
+	}
+	return OAuthError("invalid_grant", identity.Errorf(identity.CodeSubjectInvalid, "the identity assertion grant is not good: %s", refused.Detail))
+}
+
+// identifyGrantor finds the user of a grant that this node, or another, has found good and used up: see within.
+func (c *Call) identifyGrantor() error {
+	var request wire.ConsentRequest
+	if err := c.Body(&request); err != nil {
+		return err
+	}
+	_, assertion := Authorization(c.ctx)
+	who, err := c.api.ProveGrant(c, assertion, request.AgentID)
+	if err != nil {
+		return err
+	}
+	c.caller, c.payer = who.caller(), "agent "+request.AgentID
+	return nil
 }

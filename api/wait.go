@@ -19,24 +19,24 @@ const (
 // maxPatience is what a leader may take for a fence: a call between nodes takes at most a minute.
 const maxPatience = 58 * time.Second
 
-// wish is how far a write is to have come when it is answered.
-type wish struct {
+// waitOptions is how far a write is to have come when it is answered.
+type waitOptions struct {
 	fenced bool
 	until  time.Time // fenced or not, the answer is given by then
 }
 
-// readWish reads ?wait= and ?timeout_seconds=. At the leader, a forwarded request goes by what the node that was
+// readWaitOptions reads ?wait= and ?timeout_seconds=. At the leader, a forwarded request goes by what the node that was
 // asked has left of its time: the client's wait began there.
-func (c *call) readWish() error {
-	w := &c.command.wish
-	fenced, err := wantsFence(c.query("wait"))
+func (c *Call) readWaitOptions() error {
+	w := &c.command.wait
+	fenced, err := wantsFence(c.Query("wait"))
 	if err != nil {
-		return invalidParameter("wait", "%v", err)
+		return InvalidParameter("wait", "%v", err)
 	}
 	seconds := defaultTimeout
-	if text := c.query("timeout_seconds"); text != "" {
+	if text := c.Query("timeout_seconds"); text != "" {
 		if seconds, err = strconv.Atoi(text); err != nil || seconds < minTimeout || seconds > maxTimeout {
-			return invalidParameter("timeout_seconds", "is %.40q; it must be a number between %d and %d", text, minTimeout, maxTimeout)
+			return InvalidParameter("timeout_seconds", "is %.40q; it must be a number between %d and %d", text, minTimeout, maxTimeout)
 		}
 	}
 	w.fenced, w.until = w.fenced || fenced, time.Now().Add(time.Duration(seconds)*time.Second)
@@ -44,19 +44,19 @@ func (c *call) readWish() error {
 		w.fenced, w.until = c.origin.patience > 0, time.Now().Add(c.origin.patience)
 	}
 	if w.fenced && c.route.Once {
-		return invalidParameter("wait", "is fenced, but this changes no state that a node could be behind with")
+		return InvalidParameter("wait", "is fenced, but this changes no state that a node could be behind with")
 	}
 	return nil
 }
 
-// wishes adds what a body says of waiting, which the query may say as well.
-func (c *call) wishes(wait string) error {
+// WaitFor adds what a body says of waiting, which the query may say as well.
+func (c *Call) WaitFor(wait string) error {
 	fenced, err := wantsFence(wait)
 	if err != nil {
-		return invalidField("/wait", "%v", err)
+		return InvalidField("/wait", "%v", err)
 	}
 	if fenced && c.origin == nil {
-		c.command.wish.fenced = true
+		c.command.wait.fenced = true
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func wantsFence(wait string) (bool, error) {
 }
 
 // patience is how long the leader may take for the fence.
-func (w *wish) patience() time.Duration {
+func (w *waitOptions) patience() time.Duration {
 	if !w.fenced {
 		return 0
 	}

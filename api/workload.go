@@ -13,8 +13,8 @@ const assertionTypeSPIFFE = "urn:ietf:params:oauth:client-assertion-type:jwt-spi
 
 // namesWorkload reports whether an assertion is the token of a platform, whose iss is a URL, or whose sub is a SPIFFE ID, rather
 // than one that the client made itself, whose iss and sub are the client.
-func (c *call) namesWorkload(assertion []byte) bool {
-	if textOf(c.form.value(formAssertionType)) == assertionTypeSPIFFE {
+func (c *Call) namesWorkload(assertion []byte) bool {
+	if TextOf(c.form.Value(formAssertionType)) == assertionTypeSPIFFE {
 		return true
 	}
 	issuer, subject, err := proofs.WorkloadSubject(assertion)
@@ -23,7 +23,7 @@ func (c *call) namesWorkload(assertion []byte) bool {
 
 // identifyByWorkload finds the agent or application whose credential names the workload that a platform vouches for. Such a
 // token is sent as often as its holder needs, so that it is not used up.
-func (c *call) identifyByWorkload(client string, assertion []byte, kinds clientKind) error {
+func (c *Call) identifyByWorkload(client string, assertion []byte, kinds clientKind) error {
 	issuer, subject, err := proofs.WorkloadSubject(assertion)
 	if err != nil {
 		return badAssertion(err)
@@ -43,7 +43,7 @@ func (c *call) identifyByWorkload(client string, assertion []byte, kinds clientK
 			}
 			if err = c.api.verifyWorkload(c, credential, assertion); err == nil {
 				c.caller = candidate.who
-				c.caller.credential = credential.ID
+				c.caller.Credential = credential.ID
 				return nil
 			}
 			refusal = morePressing(refusal, badAssertion(err))
@@ -52,17 +52,17 @@ func (c *call) identifyByWorkload(client string, assertion []byte, kinds clientK
 	return refusal
 }
 
-func (a *API) verifyWorkload(c *call, credential *identity.Credential, token []byte) error {
+func (a *API) verifyWorkload(c *Call, credential *identity.Credential, token []byte) error {
 	source := outbound.Source{JWKSURI: credential.KeysURI}
 	if credential.KeysURI == "" {
 		source.Issuer = credential.Issuer
 	}
 	var keys keySets
-	if err := a.add(&keys, credential.Keys, source); err != nil {
+	if err := a.addKeys(&keys, credential.Keys, source); err != nil {
 		return err
 	}
 	rules := proofs.WorkloadRules{Issuer: credential.Issuer, Subject: credential.Subject, Audiences: a.acceptedAudiences(c)}
-	return a.verify(&keys, func(sets []*proofs.Keys) error {
+	return a.verifyWithKeys(&keys, func(sets []*proofs.Keys) error {
 		_, err := rules.Verify(token, c.now, sets...)
 		return err
 	})

@@ -40,8 +40,8 @@ func TestServiceAccountProvesAnAgentWithoutASecret(t *testing.T) {
 	}
 	token := s.serviceToken(g, nil)
 	for _, node := range g.nodes {
-		ok[wire.Token](node.send("POST", tokenPath, form(token)), 200)
-		ok[wire.Token](node.send("POST", tokenPath, form(token)), 200) // it is sent as often as it is needed
+		ok[wire.Token](node.send("POST", TokenPath, form(token)), 200)
+		ok[wire.Token](node.send("POST", TokenPath, form(token)), 200) // it is sent as often as it is needed
 	}
 	for name, bad := range map[string]string{
 		"another account":      s.serviceToken(g, claimSet{"sub": "system:serviceaccount:prod:other"}),
@@ -52,13 +52,13 @@ func TestServiceAccountProvesAnAgentWithoutASecret(t *testing.T) {
 		"for a year":           s.serviceToken(g, claimSet{"exp": g.time().Unix() + 365*86400}),
 		"signed by a stranger": newSigner(t, "platform").serviceToken(g, nil),
 	} {
-		require.Contains(t, []int{400, 401}, n.send("POST", tokenPath, form(bad)).Status, name)
+		require.Contains(t, []int{400, 401}, n.send("POST", TokenPath, form(bad)).Status, name)
 	}
 	without := asserted(url.Values{"grant_type": {"client_credentials"}}, token)
-	require.GreaterOrEqual(t, n.send("POST", tokenPath, without).Status, 400, "the token does not say which agent it is for")
+	require.GreaterOrEqual(t, n.send("POST", TokenPath, without).Status, 400, "the token does not say which agent it is for")
 
 	ok[wire.Deleted](n.send("DELETE", path+"/"+made.ID, nil), 200)
-	require.GreaterOrEqual(t, n.send("POST", tokenPath, form(token)).Status, 400)
+	require.GreaterOrEqual(t, n.send("POST", TokenPath, form(token)).Status, 400)
 }
 
 // The keys that can't be had may be those that the token was signed with.
@@ -73,7 +73,7 @@ func TestWorkloadIsNotRefusedWhileKeysAreMissing(t *testing.T) {
 		keys.Issuer, keys.Subject = kubernetes, serviceAccount
 		ok[wire.NewCredential](n.send("POST", "/api/v1/agents/support-triage-agent/credentials", keys), 201)
 	}
-	n.send("POST", tokenPath, asserted(form, newSigner(t, "platform").serviceToken(g, nil))).refusedOAuth(503, "temporarily_unavailable")
+	n.send("POST", TokenPath, asserted(form, newSigner(t, "platform").serviceToken(g, nil))).refusedOAuth(503, "temporarily_unavailable")
 }
 
 func TestSPIFFEIdentityProvesAnApplication(t *testing.T) {

@@ -22,6 +22,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/admin"
+	"github.com/deputy-id/deputy/api/decide"
+	"github.com/deputy-id/deputy/api/oauth"
+	"github.com/deputy-id/deputy/api/stream"
+	"github.com/deputy-id/deputy/api/trail"
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/fsm"
@@ -280,7 +285,7 @@ func (s *Server) wire(o Options) (err error) {
 			RequestsPerSecond: s.config.Limits.RequestsPerSecond, ConnectionsPerAddress: s.config.Limits.ConnectionsPerAddress,
 			Streams: s.publicPort.most / 2,
 		},
-	})
+	}, oauth.Routes, admin.Routes, decide.Routes, stream.Routes, trail.Routes)
 	if err != nil {
 		return err
 	}

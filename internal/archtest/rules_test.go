@@ -11,6 +11,8 @@ type room struct {
 	reason    string
 }
 
+const reasonHandlers = "handlers import the frame and never each other, so each package can be read and rebuilt alone"
+
 // floors, bottom up. Arrows point down only.
 var rooms = []room{
 	{
@@ -99,13 +101,38 @@ var rooms = []room{
 		reason:    "handlers stand on the floors below and are wired from above; importing server would close the circle",
 	},
 	{
+		dir:       "api/oauth",
+		mayImport: []string{"api", "api/wire", "audit", "fsm", "identity", "policy", "proofs", "tokens"},
+		reason:    reasonHandlers,
+	},
+	{
+		dir:       "api/admin",
+		mayImport: []string{"api", "api/wire", "fsm", "identity", "policy", "proofs", "sessions"},
+		reason:    reasonHandlers,
+	},
+	{
+		dir:       "api/decide",
+		mayImport: []string{"api", "api/wire", "audit", "identity", "policy", "tokens"},
+		reason:    reasonHandlers,
+	},
+	{
+		dir:       "api/stream",
+		mayImport: []string{"api", "api/wire", "identity", "revocation"},
+		reason:    reasonHandlers,
+	},
+	{
+		dir:       "api/trail",
+		mayImport: []string{"api", "api/wire", "audit", "identity"},
+		reason:    reasonHandlers,
+	},
+	{
 		dir:       "client",
 		mayImport: []string{"identity", "api/wire", "proofs", "tokens", "revocation"},
 		reason:    "a client is linked into other people's programs; it must not bring raft, a database or an HTTP server",
 	},
 	{
 		dir:       "server",
-		mayImport: []string{"identity", "revocation", "policy", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api", "api/wire", "client", "internal/privatefile", "internal/machine"},
+		mayImport: []string{"identity", "revocation", "policy", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "api/wire", "client", "internal/privatefile", "internal/machine"},
 		reason:    "the composition root may hold everything below it and nothing above",
 	},
 	{
@@ -197,7 +224,7 @@ type restricted struct {
 var restrictions = []restricted{
 	{
 		path:      "github.com/valyala/fasthttp",
-		rooms:     []string{"api", "proxy", "bench"},
+		rooms:     []string{"api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "bench"},
 		alsoTests: true,
 		reason:    "its request buffers die with the handler; whoever sees one must know that rule (bench needs it for the ceiling it compares with)",
 	},

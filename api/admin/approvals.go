@@ -1,0 +1,355 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/fsm"
+	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/policy"
+)
+
+func (a *handlers) approvalRoutes() []api.Route {
+	const path = api.ApprovalsPath
+	filters := append([]api.Param{
+		{Name: "status", Doc: "only those that are pending, approved, denied, consumed or expired", Type: "string"}, {Name: "agent", Doc: "only those of this agent", Type: "string"},
+	}, api.Paging...)
+	return []api.Route{
+		{
+			Method: "POST", Path: path, Name: "requestApproval", Kind: api.KindWrite, Roles: api.Runtimes, Clients: true, Query: api.WriteQuery,
+			Request: wire.ApprovalRequest{}, Response: wire.Approval{}, Status: 201, Summary: "Ask for a human's answer; what is asked already is answered with that one", Handler: a.createApproval,
+		},
+		{
+			Method: "GET", Path: path, Name: "listApprovals", Kind: api.KindRead, Roles: approvalLists, Query: filters,
+			Response: []wire.Approval{}, Status: 200, Summary: "List approvals by age", Handler: a.listApprovals,
+		},
+		{
+			Method: "GET", Path: path + "/{id}", Name: "getApproval", Kind: api.KindRead, Roles: approvalReaders, Clients: true,
+			Query:    []api.Param{{Name: "wait_seconds", Doc: "0 to 30: answer when it is decided, or after that time", Type: "integer"}},
+			Response: wire.Approval{}, Status: 200, Summary: "Get an approval, or wait for its decision", Handler: a.getApproval,
+		},
+		{
+			Method: "POST", Path: path + "/{id}/approve", Name: "approve", Kind: api.KindWrite, Roles: approvers, Query: api.WriteQuery,
+			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Say yes to what somebody else has asked for", Handler: a.decideApproval(true),
+		},
+		{
+			Method: "POST", Path: path + "/{id}/deny", Name: "deny", Kind: api.KindWrite, Roles: approvers, Query: api.WriteQuery,
+			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Say no, or take back a yes that was not used yet", Handler: a.decideApproval(false),
+		},
+		{
+			Method: "POST", Path: path + "/{id}/consume", Name: "consumeApproval", Kind: api.KindWrite, Roles: api.Runtimes, Clients: true, Query: api.WriteQuery,
+			Request: wire.ApprovalUse{}, Response: wire.Approval{}, Status: 200, Summary: "Use an approval up, as minting the session that it is for does", Handler: a.consumeApproval,
+		},
+	}
+}
+
+// Who may see approvals, and decide on them. A runtime sees those of the agents that it may run, and an agent its own.
+var (
+	approvers       = []identity.Role{identity.RoleApprover}
+	approvalLists   = []identity.Role{identity.RoleApprover, identity.RoleAuditor, identity.RoleOperator}
+	approvalReaders = append(approvalLists[:len(approvalLists):len(approvalLists)], identity.RoleRuntime)
+)
+
+func (a *handlers) createApproval(c *api.Call) error {
+	var request wire.ApprovalRequest
+	if err := c.Body(&request); err != nil {
+		return err
+	}
+	wanted, err := approvalOf(c, &request)
+	if err != nil {
+		return err
+	}
+	if err := c.MayAsk(wanted.Agent, wanted.Kind, wanted.Application); err != nil {
+		return err
+	}
+	// No approval brings back who was stopped, so that nobody is to be asked for one.
+	if agent, ok := c.View().Agent(wanted.Agent); ok {
+		principal, _ := c.View().Principal(wanted.Principal)
+		if err := policy.MayAct(agent, principal); err != nil {
+			return err
+		}
+	}
+	if err := bindApproval(c, wanted); err != nil {
+		return err
+	}
+	if err := hasShare(c, wanted); err != nil {
+		return err
+	}
+	asked, _, err := api.Propose[*identity.Approval](c, fsm.RequestApproval{Approval: *wanted})
+	if err != nil {
+		return err
+	}
+	return c.Created(api.ApprovalsPath, asked.ID, wire.ShowApproval(asked, c.Now()))
+}
+
+// hasShare holds a caller that asks in an agent's name to its share of what may be pending of the agent. The leader looks
+// before it proposes, and not the log, where commands of old must come to what they came to: of those that come in the same
+// moment a few more may get in, up to the agent's own bound, which the log keeps.
+func hasShare(c *api.Call, wanted *identity.Approval) error {
+	if c.Caller().Agent != nil {
+		return nil
+	}
+	if _, there := c.View().ApprovalFor(wanted.Agent, wanted.Binding, c.Now()); there {
+		return nil // it adds none
+	}
+	if c.View().PendingApprovals(wanted.Agent, c.Caller().ID(), c.Now()) < identity.MaxApprovalShare {
+		return nil
+	}
+	return identity.Errorf(identity.CodeLimitReached, "%s has asked for %d approvals of agent %q that nobody has decided yet; more are not allowed",
+		c.Caller().ID(), identity.MaxApprovalShare, wanted.Agent).
+		WithHint("have them decided, or wait until they expire")
+}
+
+// approvalOf makes the domain's approval of a request. What it is good for follows from what is shown to whoever decides,
+// and from nothing else.
+func approvalOf(c *api.Call, r *wire.ApprovalRequest) (*identity.Approval, error) {
+	lasts := r.ExpiresInSeconds
+	if lasts == 0 {
+		lasts = identity.DefaultApprovalSeconds
+	}
+	if lasts < identity.MinApprovalSeconds || lasts > identity.MaxApprovalSeconds { // before it is multiplied
+		return nil, api.InvalidField("/expires_in_seconds", "is %d; it must be between %d and %d", lasts, identity.MinApprovalSeconds, identity.MaxApprovalSeconds)
+	}
+	wanted := &identity.Approval{
+		ID: c.NewID(identity.PrefixApproval), Kind: r.Kind, Agent: r.AgentID, Principal: r.PrincipalUserID, Parent: r.ParentSessionID,
+		Scopes: r.RequestedScopes, Audience: r.Audience, Reason: r.TriggerReason, Seconds: r.MaxDuration,
+		Session: r.SessionID, Application: r.Application, Tool: r.Tool, ArgumentsHash: r.ArgumentsHash, Arguments: r.Arguments, Policy: r.PolicyID,
+		Created: c.Now(), Expires: c.Now() + identity.Instant(lasts*1000),
+	}
+	if wanted.Kind == "" {
+		wanted.Kind = identity.ApprovalSession
+	}
+	if wanted.Arguments != "" && wanted.ArgumentsHash == "" {
+		wanted.ArgumentsHash = identity.HashArguments(wanted.Arguments)
+	}
+	if err := wanted.Validate(); err != nil {
+		return nil, err
+	}
+	if _, ok := c.View().Policy(wanted.Policy); wanted.Policy != "" && !ok {
+		return nil, api.InvalidField("/policy_id", "is %.64q, and there is no such policy", wanted.Policy)
+	}
+	return wanted, nil
+}
+
+// bindApproval says what the approval is good for. An application is known by its name from here on, as it is where a call is
+// decided.
+func bindApproval(c *api.Call, wanted *identity.Approval) error {
+	if wanted.Kind == identity.ApprovalTool {
+		application, ok := c.View().Application(wanted.Application)
+		if !ok {
+			application, ok = c.View().ApplicationByAudience(wanted.Application)
+		}
+		if !ok {
+			return api.InvalidField("/application", "is %.128q, which is neither the name nor the audience of an application", wanted.Application)
+		}
+		wanted.Application = application.Name
+	} else if c.View().Format() >= 2 {
+		settleTerms(c, wanted)
+	}
+	wanted.Binding = bindingOf(wanted)
+	return nil
+}
+
+// settleTerms puts what a session would come to in the place of what was left open. Terms that a node has settled already,
+// which knows the parent session as well, stay as they are.
+func settleTerms(c *api.Call, wanted *identity.Approval) {
+	agent, ok := c.View().Agent(wanted.Agent)
+	if !ok {
+		return // which the log says
+	}
+	settings := c.View().Settings()
+	r := policy.Request{
+		Agent: agent, Requested: wanted.Scopes, Audience: wanted.Audience, MaxSeconds: wanted.Seconds,
+		Applications: c.View(), Issuer: settings.Issuer, OfflineTTLSeconds: settings.OfflineTTLSeconds,
+	}
+	if wanted.Principal != "" {
+		if lent, refusal := c.View().ActiveDelegation(agent.Name, wanted.Principal, wanted.Scopes, c.Now()); refusal == nil {
+			r.Delegation = &lent.Delegation
+		}
+	}
+	terms := policy.SessionTerms(&r)
+	wanted.Scopes, wanted.Audience, wanted.Seconds = terms.Scopes, terms.Audience, terms.Seconds
+}
+
+// bindingOf is the binding of what an approval shows.
+func bindingOf(a *identity.Approval) string {
+	agent := &identity.Agent{Name: a.Agent}
+	if a.Kind == identity.ApprovalTool {
+		return policy.ToolBinding(&policy.ToolRequest{
+			Session: &identity.Session{ID: a.Session, Principal: a.Principal}, Agent: agent, ArgumentsHash: a.ArgumentsHash,
+			Tool: policy.Tool{Name: a.Tool, Application: a.Application},
+		})
+	}
+	r := &policy.Request{Agent: agent, Requested: a.Scopes, Audience: a.Audience, TriggerReason: a.Reason, MaxSeconds: a.Seconds}
+	if a.Principal != "" {
+		r.Principal = &identity.Principal{ID: a.Principal}
+	}
+	if a.Parent != "" {
+		r.Parent = &identity.Session{ID: a.Parent}
+	}
+	return policy.SessionBinding(r)
+}
+
+func (a *handlers) listApprovals(c *api.Call) error {
+	limit, err := c.Limit()
+	if err != nil {
+		return err
+	}
+	status, agent := identity.ApprovalStatus(c.Query("status")), c.QueryID("agent")
+	switch status {
+	case "", identity.ApprovalPending, identity.ApprovalApproved, identity.ApprovalDenied, identity.ApprovalConsumed, wire.ApprovalExpired:
+	default:
+		return api.InvalidParameter("status", "is %.40q; it must be pending, approved, denied, consumed or expired", string(status))
+	}
+	list := c.View().Approvals(c.QueryID("after"), limit+1, func(x *identity.Approval) bool {
+		return (agent == "" || x.Agent == agent) && (status == "" || wire.ShowApproval(x, c.Now()).Status == status)
+	})
+	return api.AnswerList(c, list, limit, func(x *identity.Approval) wire.Approval { return wire.ShowApproval(x, c.Now()) },
+		func(x *identity.Approval) string { return x.ID })
+}
+
+// seesApproval reports whether the caller may know of an approval.
+func seesApproval(c *api.Call, x *identity.Approval) bool {
+	switch {
+	case c.Caller().Agent != nil:
+		return c.Caller().Agent.Name == x.Agent
+	case c.Caller().Application != nil:
+		// Agents and applications may share a name, so that who asked does not tell.
+		own := c.Caller().Application
+		return x.Kind == identity.ApprovalTool && (x.Application == own.Name || x.Application == own.Audience)
+	}
+	return api.RequireRole(c.Caller().Token, approvalLists) == nil || c.Caller().Token.MayRun(x.Agent)
+}
+
+func (a *handlers) getApproval(c *api.Call) error {
+	id, err := c.Param("id")
+	if err != nil {
+		return err
+	}
+	patience, err := approvalWait(c)
+	if err != nil {
+		return err
+	}
+	found, ok := c.View().Approval(id)
+	if !ok || !seesApproval(c, found) {
+		return api.NotFound("approval", id)
+	}
+	if patience > 0 {
+		if err := a.waitDecided(c, id, patience); err != nil {
+			return err
+		}
+		if found, ok = c.View().Approval(id); !ok || !seesApproval(c, found) {
+			return api.NotFound("approval", id)
+		}
+	}
+	return c.Answer(fasthttp.StatusOK, wire.ShowApproval(found, c.Now()))
+}
+
+func approvalWait(c *api.Call) (time.Duration, error) {
+	text := c.Query("wait_seconds")
+	if text == "" {
+		return 0, nil
+	}
+	seconds, err := strconv.Atoi(text)
+	if err != nil || seconds < 0 || seconds > wire.MaxApprovalWait {
+		return 0, api.InvalidParameter("wait_seconds", "is %.40q; it must be a number between 0 and %d", text, wire.MaxApprovalWait)
+	}
+	return time.Duration(seconds) * time.Second, nil
+}
+
+// decideApproval answers an approval. That whoever asked may not approve, the log decides.
+func (a *handlers) decideApproval(yes bool) func(*api.Call) error {
+	return func(c *api.Call) error {
+		id, err := c.Param("id")
+		if err != nil {
+			return err
+		}
+		var decision wire.ApprovalDecision
+		if err := c.OptionalBody(&decision); err != nil {
+			return err
+		}
+		if err := identity.ValidNote(decision.Note); err != nil {
+			return err
+		}
+		decided, _, err := api.Propose[*identity.Approval](c, fsm.DecideApproval{ID: id, Approve: yes, Note: decision.Note})
+		if err != nil {
+			return err
+		}
+		return c.Answer(fasthttp.StatusOK, wire.ShowApproval(decided, c.Now()))
+	}
+}
+
+func (a *handlers) consumeApproval(c *api.Call) error {
+	id, err := c.Param("id")
+	if err != nil {
+		return err
+	}
+	var use wire.ApprovalUse
+	if err := c.Body(&use); err != nil {
+		return err
+	}
+	if len(use.Binding) > 64 || len(use.UsedFor) > identity.MaxReasonLength {
+		return api.InvalidField("/binding", "or used_for is longer than any is")
+	}
+	approval, ok := c.View().Approval(id)
+	if !ok {
+		return api.NotFound("approval", id)
+	}
+	if err := c.MayAsk(approval.Agent, approval.Kind, approval.Application); err != nil {
+		return err
+	}
+	// Under the client's Idempotency-Key the second use would be told that it was the first.
+	used, _, err := api.ProposeStop[*identity.Approval](c, fsm.ConsumeApproval{ID: id, Agent: approval.Agent, Binding: use.Binding, For: use.UsedFor})
+	if err != nil {
+		return err
+	}
+	return c.Answer(fasthttp.StatusOK, wire.ShowApproval(used, c.Now()))
+}
+
+// waitDecided answers once the approval is decided, or the time is up.
+func (a *handlers) waitDecided(c *api.Call, id string, patience time.Duration) error {
+	who := c.QuotaKey()
+	if !a.Quotas.Polling.Enter(who, maxPolling) {
+		return identity.Errorf(identity.CodeOverloaded, "too many requests wait for approvals at this node").
+			WithHint("leave out wait_seconds, or ask another node")
+	}
+	defer a.Quotas.Polling.Leave(who)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	for {
+		if approval, ok := c.View().Approval(id); !ok || approval.Status != identity.ApprovalPending || c.Now() >= approval.Expires {
+			return nil
+		}
+		// A change of any kind ends the wait, and a pause keeps a busy log from turning it into a loop.
+		err := a.FSM.WaitApplied(ctx, c.View().Index()+1)
+		if errors.Is(err, fsm.ErrHalted) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pollPause):
+		}
+		a.ReadState(c)
+		if err := c.IdentifyAgain(); err != nil {
+			return err
+		}
+		if err := c.MayCall(); err != nil {
+			return err
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+	}
+}
+
+// maxPolling bounds the requests that wait for approvals.
+const maxPolling = api.MaxWaiters / 2
+
+// pollPause is the least time between two looks at an approval that somebody waits for.
+const pollPause = 25 * time.Millisecond

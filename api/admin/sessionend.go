@@ -1,0 +1,164 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/fsm"
+	"github.com/deputy-id/deputy/identity"
+)
+
+// sessionStart is when a session's id says that it began.
+func sessionStart(id string) (identity.Instant, error) {
+	return api.IDTime(identity.PrefixSession, id)
+}
+
+func (a *handlers) revokeSession(c *api.Call) error {
+	id, err := c.Param("id")
+	if err != nil {
+		return err
+	}
+	if _, err := identity.ParseID(identity.PrefixSession, id); err != nil {
+		return api.NotFound("session", id)
+	}
+	reason, err := readReason(c)
+	if err != nil {
+		return err
+	}
+	if c.Forwarded() {
+		if err := a.mayEndSession(c, id); err != nil {
+			return err
+		}
+	}
+	return a.deny(c, []identity.Handle{identity.SessionHandle(id)}, reason)
+}
+
+// deny revokes handles and answers.
+func (a *handlers) deny(c *api.Call, handles []identity.Handle, reason string) error {
+	return a.denyBy(c, fsm.Revoke{Handles: handles, Reason: reason})
+}
+
+func (a *handlers) denyBy(c *api.Call, revoke fsm.Revoke) error {
+	revoked, result, err := api.ProposeStop[*fsm.Revoked](c, revoke)
+	if err != nil {
+		return err
+	}
+	return c.AnswerStop(&wire.Revocation{Handles: api.NonNil(revoked.Handles), Known: revoked.Known, Index: result.Index}, revoked.Handles)
+}
+
+func endFilters() []api.Param {
+	return api.WriteQueryWith(
+		api.Param{Name: "agent", Doc: "the agent whose sessions end, those of sub-agents that run under it as well", Type: "string"},
+		api.Param{Name: "principal", Doc: "the principal whose sessions end; exactly one of agent and principal is needed", Type: "string"}, api.QueryDryRun, api.QueryReason)
+}
+
+// readSessionsEnd is whose sessions are to end. By design that is one handle: the generation of the agent or the principal,
+// who gets the next one and may go on.
+type sessionsEnd struct {
+	agent, principal, reason string
+	dryRun                   bool
+}
+
+func readSessionsEnd(c *api.Call) (e sessionsEnd, err error) {
+	if c.Route().Path == api.GlobalRevocationPath {
+		e.reason = "logged out everywhere"
+		e.principal, err = c.SubjectID()
+		return e, err
+	}
+	e.agent, e.principal = c.QueryID("agent"), c.QueryID("principal")
+	if (e.agent == "") == (e.principal == "") {
+		return e, identity.Errorf(identity.CodeInvalid, "exactly one of agent and principal must be named: their sessions are ended").
+			WithHint("DELETE /api/v1/sessions?agent=NAME, or ?principal=ID; DELETE /api/v1/sessions/ID ends one session")
+	}
+	if e.reason, err = readReason(c); err != nil {
+		return e, err
+	}
+	e.dryRun, err = c.Flag("dry_run")
+	return e, err
+}
+
+// stopSessions is that of the end of all sessions. Whom this node does not know it leaves to the leader.
+func (a *handlers) stopSessions(c *api.Call) (*api.Stop, error) {
+	e, err := readSessionsEnd(c)
+	if err != nil || e.dryRun {
+		return &api.Stop{}, err
+	}
+	answer, known := endingSessions(c, &e)
+	if !known {
+		return &api.Stop{}, nil
+	}
+	return &api.Stop{Handles: answer.Handles, Keep: e.command(), Answer: answer}, nil
+}
+
+// endingSessions is the answer as the view has it before the end.
+func endingSessions(c *api.Call, e *sessionsEnd) (answer *wire.SessionsEnded, known bool) {
+	answer = &wire.SessionsEnded{AgentID: e.agent, PrincipalID: e.principal, Known: true, DryRun: e.dryRun}
+	if e.agent != "" {
+		agent, known := c.View().Agent(e.agent)
+		if known {
+			answer.Status, answer.Handles = agent.Status, []identity.Handle{agent.Handle()}
+		}
+		return answer, known
+	}
+	principal, known := c.View().Principal(e.principal)
+	if known {
+		answer.Status, answer.Handles = principal.Status, c.View().PersonHandles(principal.ID)
+	}
+	return answer, known
+}
+
+func (e *sessionsEnd) command() fsm.Body {
+	if e.agent != "" {
+		return fsm.KillAgent{Name: e.agent, KeepActive: true, Reason: e.reason}
+	}
+	return fsm.KillPrincipal{ID: e.principal, KeepActive: true, KeepConsent: true, Reason: e.reason}
+}
+
+func (a *handlers) endSessions(c *api.Call) error {
+	e, err := readSessionsEnd(c)
+	if err != nil {
+		return err
+	}
+	answer, known := endingSessions(c, &e)
+	switch {
+	case !known && e.agent != "":
+		return api.NotFound("agent", e.agent)
+	case !known:
+		return api.NotFound("principal", e.principal)
+	case e.dryRun:
+		return a.countSessions(c, &e, answer)
+	}
+	result, err := a.ProposeStop(c, e.command())
+	if err != nil {
+		return err
+	}
+	switch change := result.Value.(type) {
+	case *fsm.AgentChange:
+		answer.Status, answer.Handles = change.Agent.Status, api.NonNil(change.Handles)
+	case *fsm.PrincipalChange:
+		answer.Status, answer.Handles = change.Principal.Status, api.NonNil(change.Handles)
+	default:
+		_, err := api.ValueOf[*fsm.AgentChange](result)
+		return err
+	}
+	answer.Index = result.Index
+	return c.AnswerStop(answer, answer.Handles)
+}
+
+// countSessions tells how many sessions would end.
+func (a *handlers) countSessions(c *api.Call, e *sessionsEnd, answer *wire.SessionsEnded) error {
+	q := api.SessionQuery{Agent: e.agent, Principal: e.principal, Spellings: c.Spellings(e.principal), Active: true}
+	err := a.AskSessions(c, func() {
+		n, more, nodes := a.Sessions.Count(context.Background(), q)
+		answer.Count = &wire.SessionCount{Sessions: int64(n), Truncated: more}
+		answer.Count.Nodes, answer.Count.Complete = showSessionNodes(nodes)
+	})
+	if err != nil {
+		return err
+	}
+	c.SetIndex(c.View().Index())
+	return c.Answer(fasthttp.StatusOK, answer)
+}

@@ -1,0 +1,51 @@
+// Package decide serves decisions that mint nothing: AuthZEN evaluations, explanations of tokens, simulations, and replays of
+// draft policies over the audit trail.
+package decide
+
+import (
+	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/identity"
+)
+
+type handlers struct{ *api.API }
+
+// Routes is this package's api.Module.
+func Routes(frame *api.API) ([]api.Route, error) {
+	return (&handlers{API: frame}).routes(), nil
+}
+
+// A gateway that starts sessions for agents also stands in front of what they call, so role runtime may ask about the
+// agents of its token.
+func (a *handlers) routes() []api.Route {
+	deciders := []identity.Role{identity.RoleRuntime, identity.RoleAuditor}
+	return []api.Route{
+		{
+			Method: "POST", Path: "/api/v1/policies/simulate", Name: "simulatePolicies", Kind: api.KindRead, Roles: api.Readers,
+			Request: wire.SimulateRequest{}, Response: wire.Simulation{}, Or: wire.Replay{}, Status: 200, Summary: "Tell what would come of a request, or of all those that the audit trail has recorded, also with policies that are only drafts", Handler: a.simulate,
+		},
+		{
+			Method: "POST", Path: "/api/v1/tokens/explain", Name: "explainToken", Kind: api.KindRead, Roles: api.Auditors,
+			Request: wire.ExplainRequest{}, Response: wire.Explanation{}, Status: 200, Summary: "Tell why a token is good or bad", Handler: a.explain,
+		},
+		{
+			Method: "POST", Path: evaluationPath, Name: "evaluateAccess", Kind: api.KindMint, Echoes: true, Roles: deciders,
+			Request: wire.AccessEvaluation{}, Response: wire.AccessDecision{}, Status: 200,
+			Summary: "Ask whether an agent may do something (AuthZEN Authorization API 1.0): an application about itself by HTTP Basic, or an API token", Handler: a.evaluateAccess,
+		},
+		{
+			Method: "POST", Path: evaluationsPath, Name: "evaluateManyAccesses", Kind: api.KindMint, Echoes: true, Roles: deciders,
+			Request: wire.AccessEvaluations{}, Response: wire.AccessDecisions{}, Status: 200,
+			Summary: "Ask up to 100 such questions at once", Handler: a.evaluateManyAccesses,
+		},
+		{
+			Method: "GET", Path: "/.well-known/authzen-configuration", Name: "decisionPoint", Kind: api.KindPublic, Echoes: true, Open: true, Response: wire.DecisionPoint{}, Status: 200,
+			Summary: "Where decisions are to be had (AuthZEN Authorization API 1.0)", Handler: a.decisionPoint,
+		},
+	}
+}
+
+const (
+	evaluationPath  = "/access/v1/evaluation"
+	evaluationsPath = "/access/v1/evaluations"
+)

@@ -1,0 +1,43 @@
+// Package stream serves validators that check tokens themselves: it streams the revocation set, and grants them leases.
+package stream
+
+import (
+	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/identity"
+)
+
+type handlers struct {
+	*api.API
+	streams *streams
+}
+
+// Routes is this package's api.Module.
+func Routes(frame *api.API) ([]api.Route, error) {
+	streams, err := newStreams(frame.Registerer, &frame.Quotas.Streams, frame.Limits.Streams)
+	if err != nil {
+		return nil, err
+	}
+	return (&handlers{frame, streams}).routes(), nil
+}
+
+func (a *handlers) routes() []api.Route {
+	return []api.Route{
+		{
+			Method: "GET", Path: "/api/v1/revocations/stream", Name: "streamRevocations", Kind: api.KindRead, Roles: validators, Applications: true,
+			Query:    []api.Param{{Name: "from", Doc: "an index up to which the client has everything; absent: begin with a snapshot of the set", Type: "integer"}},
+			Response: wire.RevocationEvent{}, Produces: api.MediaEvents, Status: 200,
+			Summary: "Follow the revocation set as server-sent events; also goes on from Last-Event-ID", Handler: a.streamRevocations,
+		},
+		{
+			Method: "GET", Path: "/api/v1/revocations/lease", Name: "leaseRevocations", Kind: api.KindRead, Roles: validators, Applications: true,
+			Query:    []api.Param{{Name: "seen", Doc: "the index up to which the validator has everything", Type: "integer"}},
+			Response: wire.ValidatorLease{}, Status: 200,
+			Summary: "Tell how long a validator that follows the stream may trust itself", Handler: a.leaseRevocations,
+		},
+	}
+}
+
+// validators may follow the set of revoked handles: those who may list it, and runtimes, who hold tokens.
+// Applications may as well, with credentials of their own, as it is they who are shown tokens.
+var validators = []identity.Role{identity.RoleAuditor, identity.RoleOperator, identity.RoleRuntime}

@@ -1,0 +1,37 @@
+package stream
+
+import (
+	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/identity"
+)
+
+// subscriber is what a caller's right to a long answer rests on after the request is over.
+type subscriber struct {
+	kind       string // token or application
+	name       string
+	credential identity.Handle
+	expires    identity.Instant // of the credential; zero: never
+}
+
+// subscriberOf is that of the caller as it was found.
+func subscriberOf(c *api.Call) subscriber {
+	s := subscriber{credential: identity.CredentialHandle(c.Caller().Credential), name: c.Caller().ID()}
+	switch {
+	case c.Caller().Token != nil:
+		s.kind, s.expires = "token", c.Caller().Token.Expires
+	case c.Caller().Application != nil:
+		s.kind = "application"
+		for i := range c.Caller().Application.Credentials {
+			if k := &c.Caller().Application.Credentials[i]; k.ID == c.Caller().Credential {
+				s.expires = k.Expires
+			}
+		}
+	}
+	return s
+}
+
+// mayFollow reports whether the caller would still be let in: what proves them is neither revoked, as it is when it or its
+// owner is deleted, nor expired.
+func (a *handlers) mayFollow(s subscriber) bool {
+	return !a.Revocations.Revoked(s.credential) && (s.expires.IsZero() || a.Now() < s.expires)
+}

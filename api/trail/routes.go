@@ -1,0 +1,77 @@
+// Package trail serves the audit trail: queries across all nodes, checkpoints, proofs, and events that services report.
+package trail
+
+import (
+	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/identity"
+)
+
+type handlers struct{ *api.API }
+
+// Routes is this package's api.Module.
+func Routes(frame *api.API) ([]api.Route, error) {
+	return (&handlers{API: frame}).routes(), nil
+}
+
+func (a *handlers) routes() []api.Route {
+	const path = "/api/v1/audit"
+	return []api.Route{
+		{
+			Method: "GET", Path: path, Name: "queryAudit", Kind: api.KindRead, Roles: api.Auditors, Query: append(append([]api.Param{}, auditFilters...), auditWindow...),
+			Response: wire.AuditPage{}, Status: 200, Summary: "Read the audit trail of all nodes, by time", Handler: a.queryAudit,
+		},
+		{
+			Method: "POST", Path: path + "/events", Name: "reportEvent", Kind: api.KindMint, Roles: reporters,
+			Request: wire.AuditEvent{}, Response: wire.AuditReceipt{}, Status: 201,
+			Summary: "Report a tool call and what came of it: by an application with its own credentials (HTTP Basic), or by an API token", Handler: a.reportEvent,
+		},
+		{
+			Method: "GET", Path: path + "/checkpoints", Name: "listAuditCheckpoints", Kind: api.KindRead, Roles: api.Auditors,
+			Response: wire.AuditCheckpoints{}, Status: 200, Summary: "The signed checkpoints that all nodes hold of each other's logs, and the keys to check them by", Handler: a.auditCheckpoints,
+		},
+		{
+			Method: "GET", Path: path + "/proof", Name: "proveAudit", Kind: api.KindRead, Roles: api.Auditors,
+			Query:    []api.Param{{Name: "node", Doc: "whose log the record is in", Type: "string"}, {Name: "sequence", Doc: "its number there", Type: "integer"}},
+			Response: wire.AuditProof{}, Status: 200, Summary: "Prove that a record stands in a node's log, to somebody who has the node's public key", Handler: a.proveAudit,
+		},
+		{
+			Method: "GET", Path: path + "/sinks", Name: "listAuditSinks", Kind: api.KindRead, Roles: api.Watchers,
+			Response: wire.AuditSinks{}, Status: 200, Summary: "How far the records of each node have got to where they are sent", Handler: a.auditSinks,
+		},
+		{
+			Method: "GET", Path: "/api/v1/sessions/{id}/audit", Name: "getSessionAudit", Kind: api.KindRead, Roles: api.Auditors, Query: api.Paging,
+			Response: wire.AuditPage{}, Status: 200, Summary: "Everything that was decided of a session, oldest first", Handler: a.sessionAudit,
+		},
+	}
+}
+
+// reporters may say what came of a tool call, beside applications by their own credentials.
+var reporters = []identity.Role{identity.RoleRuntime, identity.RoleOperator}
+
+// auditFilters are the members of a record that a question may name.
+var auditFilters = []api.Param{
+	{Name: "agent", Doc: "who acts, or any agent of the chain", Type: "string"},
+	{Name: "principal", Doc: "the person; autonomous for runs of nobody", Type: "string"},
+	{Name: "session", Doc: "only what was decided of this session", Type: "string"},
+	{Name: "kind", Doc: "kinds of records, separated by commas; all but segment and checkpoint where absent", Type: "string"},
+	{Name: "tool", Doc: "only calls of this tool", Type: "string"},
+	{Name: "decision", Doc: "allowed or denied", Type: "string"},
+	{Name: "outcome", Doc: "success or failure", Type: "string"},
+	{Name: "policy", Doc: "that decided, or would have", Type: "string"},
+	{Name: "delegation", Doc: "on which the decision rests", Type: "string"},
+	{Name: "approval", Doc: "that was asked for, given or used", Type: "string"},
+	{Name: "credential", Doc: "that the caller proved itself with", Type: "string"},
+	{Name: "application", Doc: "that asked or reported", Type: "string"},
+	{Name: "target", Doc: "what was acted on, such as agents/inbox-assistant; of hops, the session that they started from", Type: "string"},
+	{Name: "source_ip", Doc: "address of the caller", Type: "string"},
+	{Name: "request_id", Doc: "only what came of this request", Type: "string"},
+	{Name: "trace_id", Doc: "only what belongs to this trace", Type: "string"},
+}
+
+// auditWindow are the rest of a question's parameters.
+var auditWindow = append([]api.Param{
+	{Name: "from", Doc: "RFC 3339: not before this time", Type: "string"},
+	{Name: "to", Doc: "RFC 3339: before this time", Type: "string"},
+	{Name: "order", Doc: "newest, the default, or oldest first", Type: "string"},
+}, api.Paging...)
