@@ -19,7 +19,7 @@ FAULT_ROUNDS ?= 20
 # Packages tested at once: most of their tests wait for elections and leases, so more of them fit than there are cores.
 TEST_PACKAGES ?= 4
 # Those that take longest begin first, or the last of them would run alone at the end.
-LONGEST := ./server/ ./cluster/ ./api/ ./client/ ./internal/interop/
+LONGEST := ./server/ ./cluster/ ./api/ ./client/ ./test/interop/
 FAULT_NODES  ?= 3
 ROBUST_ROUNDS ?=
 ROBUST_RUN   ?= .
@@ -110,33 +110,33 @@ fmt: ## format what is not
 check: lint test ## what a change must pass
 
 faults: ## kill -9 of real nodes under load, joins, restarts (FAULT_ROUNDS=20, FAULT_NODES=3)
-	DEPUTY_FAULTS=1 DEPUTY_FAULT_ROUNDS=$(FAULT_ROUNDS) DEPUTY_FAULT_NODES=$(FAULT_NODES) $(GO) test -count=1 -timeout 30m -v -run . ./internal/faults/
+	DEPUTY_FAULTS=1 DEPUTY_FAULT_ROUNDS=$(FAULT_ROUNDS) DEPUTY_FAULT_NODES=$(FAULT_NODES) $(GO) test -count=1 -timeout 30m -v -run . ./test/faults/
 
 idle: ## CPU time of three idle nodes against three idle members of etcd (needs etcd and etcdctl)
-	DEPUTY_IDLE=1 $(GO) test -count=1 -timeout 10m -v -run TestIdleNodes ./internal/faults/
+	DEPUTY_IDLE=1 $(GO) test -count=1 -timeout 10m -v -run TestIdleNodes ./test/faults/
 
 upgrade: ## a cluster of the first release is upgraded under load, taken back, and upgraded again
-	DEPUTY_UPGRADE=1 $(GO) test -count=1 -timeout 20m -v -run 'TestRollingUpgradeAndBack|TestChangedBytesOf' ./internal/faults/
+	DEPUTY_UPGRADE=1 $(GO) test -count=1 -timeout 20m -v -run 'TestRollingUpgradeAndBack|TestChangedBytesOf' ./test/faults/
 
-testdata: ## write internal/faults/testdata/format1 anew, by the release that it is of
-	DEPUTY_TESTDATA=1 $(GO) test -count=1 -timeout 20m -v -run TestRecordReleasedData ./internal/faults/
+testdata: ## write test/faults/testdata/format1 anew, by the release that it is of
+	DEPUTY_TESTDATA=1 $(GO) test -count=1 -timeout 20m -v -run TestRecordReleasedData ./test/faults/
 
 robustness: build ## partitions, pauses, loss, full disks against real nodes, as root (ROBUST_ROUNDS=full, ROBUST_RUN=Fence)
 	@DEPUTY_ROBUSTNESS=1 DEPUTY_ROBUSTNESS_ROUNDS=$(ROBUST_ROUNDS) DEPUTY_BIN=$(abspath $(BIN)) \
-	$(GO) test -count=1 -timeout 12h -v -run '$(ROBUST_RUN)' ./internal/faults/ | tee bin/robustness.log || failed=1; \
+	$(GO) test -count=1 -timeout 12h -v -run '$(ROBUST_RUN)' ./test/faults/ | tee bin/robustness.log || failed=1; \
 	echo; sed -n 's/^.*go:[0-9]*: == //p' bin/robustness.log; exit $${failed:-0}
 
 sim: ## SIM_SCHEDULES (10000) clusters in virtual time under faults from SIM_SEED on, and one line of figures
-	@cd internal/sim && DEPUTY_SIM_SCHEDULES=$(SIM_SCHEDULES) DEPUTY_SIM_SEED=$(SIM_SEED) $(GO) test -count=1 -timeout 12h -run TestPromisesHoldUnderFaults
+	@cd test/sim && DEPUTY_SIM_SCHEDULES=$(SIM_SCHEDULES) DEPUTY_SIM_SEED=$(SIM_SEED) $(GO) test -count=1 -timeout 12h -run TestPromisesHoldUnderFaults
 
 chains: ## CHAINS (100000) random chains of agents: no hop widens, what is revoked kills exactly its descendants
 	$(GO) test -count=1 -v -timeout 30m -run 'TestNoHopWidensAnything|TestRevokingAnAncestorKillsExactlyItsDescendants' ./policy ./tokens -rapid.checks=$(CHAINS)
 
 mutants: ## safety rules broken on purpose, each of which the tests must notice
-	@cd internal/mutants && DEPUTY_MUTANTS=1 $(GO) test -count=1 -timeout 2h -run TestEveryMutantIsCaught
+	@cd test/mutants && DEPUTY_MUTANTS=1 $(GO) test -count=1 -timeout 2h -run TestEveryMutantIsCaught
 
 long: ## hours: faults (LONG_ROUNDS), races (LONG_RACE), fuzzing (LONG_FUZZ), scale
-	DEPUTY_FAULTS=1 DEPUTY_FAULT_ROUNDS=$(LONG_ROUNDS) $(GO) test -count=1 -timeout 12h -v ./internal/faults/
+	DEPUTY_FAULTS=1 DEPUTY_FAULT_ROUNDS=$(LONG_ROUNDS) $(GO) test -count=1 -timeout 12h -v ./test/faults/
 	$(GO) test -race -count=$(LONG_RACE) -timeout 12h $(CONCURRENT)
 	@$(MAKE) --no-print-directory fuzz-long bench
 

@@ -15,8 +15,8 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/racedetector"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // addPolicies makes it a hundred policies beside those that come along, of which ten apply to the agent's sessions.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/hostile"
+	"github.com/deputy-id/deputy/test/hostile"
 )
 
 // What an attacker would send, through the surface: each good form is taken, each forgery is refused by the right OAuth

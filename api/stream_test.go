@@ -18,8 +18,8 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/racedetector"
 	"github.com/deputy-id/deputy/revocation"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 func revokeBody(handles []identity.Handle) fsm.Revoke {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/racedetector"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // memoryFolder is on tmpfs where there is one, so that the log is measured and not the disk.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/virtualtime"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // disk gives files that fail on demand.

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/racedetector"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 func TestMain(m *testing.M) {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/racedetector"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // envChild makes the test binary a process that appends to the log in the folder it names, and says on its standard

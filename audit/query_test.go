@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/virtualtime"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // varied makes records that differ in all that can be asked for.

@@ -16,7 +16,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/virtualtime"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 func TestRecordsNobodyWaitsForAreWrittenSoon(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
-	"github.com/deputy-id/deputy/internal/testbinary"
+	"github.com/deputy-id/deputy/test/testbinary"
 )
 
 // workshop makes the binary that runs start their processes with.

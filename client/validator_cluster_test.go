@@ -16,7 +16,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 	"github.com/deputy-id/deputy/tokens"
 )
 

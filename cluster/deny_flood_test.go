@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/racedetector"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // timedDelegate notes how long memberlist was kept waiting.

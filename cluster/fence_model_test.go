@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/cluster"
-	"github.com/deputy-id/deputy/internal/racedetector"
-	"github.com/deputy-id/deputy/internal/virtualtime"
+	"github.com/deputy-id/deputy/test/racedetector"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // modelWorld is a cluster in which consensus is given, and everything about leases and fences is real: leaders come

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/cluster"
-	"github.com/deputy-id/deputy/internal/racedetector"
-	"github.com/deputy-id/deputy/internal/virtualtime"
+	"github.com/deputy-id/deputy/test/racedetector"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // leaseNode is a node as its lease sees it, in virtual time.

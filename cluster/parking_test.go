@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/virtualtime"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // idleLeader leads in term 2. Its log ends at index 7, and follower n2 knows that all of it is committed.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/deputy-id/deputy/internal/racedetector"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 func TestMain(m *testing.M) {

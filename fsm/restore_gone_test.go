@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/racedetector"
 	"github.com/deputy-id/deputy/revocation"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // Of an agent and of principals that were deleted, delegations are left to later purges. They come among all others, in

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/racedetector"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // stopModel is what people rely on: who and what was stopped, however it is spelled, and whatever is deleted and made again.

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/racedetector"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 func TestExplanationListsEveryRuleAndPolicy(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/racedetector"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // The generators draw from few values, so that requests are often granted and, as often, barely refused.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/hostile"
 	"github.com/deputy-id/deputy/proofs"
+	"github.com/deputy-id/deputy/test/hostile"
 )
 
 // signers makes Ed25519 keys and the set of them.

@@ -12,8 +12,8 @@ import (
 	"github.com/lestrrat-go/jwx/v2/jwk"
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/hostile"
 	"github.com/deputy-id/deputy/proofs"
+	"github.com/deputy-id/deputy/test/hostile"
 )
 
 // The fuzzers get header and payload as text, which is signed here, so that they reach past the signature; and a bit

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/hostile"
 	"github.com/deputy-id/deputy/proofs"
+	"github.com/deputy-id/deputy/test/hostile"
 )
 
 // verifiers are the three uses, as one function each.

@@ -11,8 +11,8 @@ import (
 	"github.com/lestrrat-go/jwx/v2/jwk"
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/hostile"
 	"github.com/deputy-id/deputy/proofs"
+	"github.com/deputy-id/deputy/test/hostile"
 )
 
 // The keys and thumbprints that the RFCs print.

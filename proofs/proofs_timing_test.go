@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/hostile"
 	"github.com/deputy-id/deputy/proofs"
+	"github.com/deputy-id/deputy/test/hostile"
 )
 
 // The ceilings stand beside what they bound, so that one run of

@@ -26,9 +26,9 @@ import (
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
 	"github.com/deputy-id/deputy/outbound"
 	"github.com/deputy-id/deputy/server"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 const auditWait = 30 * time.Second

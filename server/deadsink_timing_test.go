@@ -19,8 +19,8 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
 	"github.com/deputy-id/deputy/server"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/virtualtime"
 	"github.com/deputy-id/deputy/revocation"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // carried is what a node's denials sent, as the cluster would carry it.

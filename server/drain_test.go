@@ -11,7 +11,7 @@ import (
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // readiness is what a node says at /readyz.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/api/wire"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // TestWritesAtTheSameTimeAreEachAnsweredAndFoundEverywhere, though many of them share an entry of the log: through any node,

@@ -15,7 +15,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // balancer stands for one name in front of all nodes: each request goes to the next one.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/virtualtime"
 	"github.com/deputy-id/deputy/proofs"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // keeperWorld is a cluster of nothing but memories. Every node has the same table of members.

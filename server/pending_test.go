@@ -14,7 +14,7 @@ import (
 
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/virtualtime"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // pendingFixture is a folder of pending revocations with a majority that can be taken away.

@@ -18,7 +18,7 @@ import (
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // awaitQuarantine waits until the node's metrics report the reason, and checks that it is not ready.

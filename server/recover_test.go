@@ -10,8 +10,8 @@ import (
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
 	"github.com/deputy-id/deputy/server"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // lost is a cluster of which all nodes but n2 are lost for good, and a token from before.

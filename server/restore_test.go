@@ -15,8 +15,8 @@ import (
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
 	"github.com/deputy-id/deputy/server"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 func save(t *testing.T, c *testcluster.Cluster) []byte {

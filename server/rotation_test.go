@@ -18,8 +18,8 @@ import (
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
 	"github.com/deputy-id/deputy/server"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // keyOf is the kid of the key that signed a token.

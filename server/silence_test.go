@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/client"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // The node that goes hears nothing of its removal: no "no more leases", no fence. All that ends its right to speak

@@ -10,7 +10,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 func mint(t *testing.T, c *testcluster.Cluster, node int, f fixture) string {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/racedetector"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // fleet is a kind of traffic: sessions, one after the other, thirty a millisecond.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	forged "github.com/deputy-id/deputy/internal/hostile"
+	forged "github.com/deputy-id/deputy/test/hostile"
 )
 
 // What an attacker would make of a good token, with and without the node's key.

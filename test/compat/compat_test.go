@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/testbinary"
+	"github.com/deputy-id/deputy/test/testbinary"
 )
 
 // maxComplaints bounds what is shown of one surface. One change may break a field in many places.

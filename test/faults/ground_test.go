@@ -3,7 +3,7 @@ package faults
 import (
 	"testing"
 
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // ground is where the processes of a fleet stand.

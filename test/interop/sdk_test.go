@@ -16,7 +16,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // The two ways in which a runtime starts a session need an import, DEPUTY_ADDR and DEPUTY_TOKEN, and nothing else.

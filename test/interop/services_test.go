@@ -18,8 +18,8 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/internal/hostile"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/hostile"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 // serves is how all of the servers say where they listen.

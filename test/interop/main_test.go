@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/deputy-id/deputy/internal/testbinary"
+	"github.com/deputy-id/deputy/test/testbinary"
 )
 
 // workshop makes the binary, for all tests of this run.

@@ -26,7 +26,7 @@ func (t *tree) fences() []violation {
 		if r == nil {
 			if !strangers[s.dir] {
 				strangers[s.dir] = true
-				found = append(found, violation(fmt.Sprintf("%s is in no room\n\trule:   every package has its place in internal/archtest/rules_test.go\n\treason: a package without a place has no fence, and soon everything goes through it", s.dir)))
+				found = append(found, violation(fmt.Sprintf("%s is in no room\n\trule:   every package has its place in test/archtest/rules_test.go\n\treason: a package without a place has no fence, and soon everything goes through it", s.dir)))
 			}
 			continue
 		}

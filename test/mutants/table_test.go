@@ -19,13 +19,13 @@ type suite struct {
 	pkg     string
 	run     string
 	env     []string
-	promise bool // it is caught only by a promise of internal/sim that is named as broken
+	promise bool // it is caught only by a promise of test/sim that is named as broken
 }
 
-// simulation is schedules of internal/sim, always the same ones.
+// simulation is schedules of test/sim, always the same ones.
 func simulation(schedules int) suite {
 	return suite{
-		name: fmt.Sprintf("sim, %d schedules", schedules), pkg: "./internal/sim", run: "^TestPromisesHoldUnderFaults$",
+		name: fmt.Sprintf("sim, %d schedules", schedules), pkg: "./test/sim", run: "^TestPromisesHoldUnderFaults$",
 		env: []string{fmt.Sprintf("DEPUTY_SIM_SCHEDULES=%d", schedules), "DEPUTY_SIM_SEED=1"}, promise: true,
 	}
 }

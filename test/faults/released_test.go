@@ -17,8 +17,8 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/client"
-	"github.com/deputy-id/deputy/internal/testcluster"
 	"github.com/deputy-id/deputy/server"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 func readRecording(t *testing.T) *recording {

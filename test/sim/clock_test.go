@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/virtualtime"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 func TestASuspendedClockStandsStillAndThenLeaps(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/testbinary"
+	"github.com/deputy-id/deputy/test/testbinary"
 )
 
 // format1 is the last commit of those that write format 1 of logs, snapshots and backups. It counts as released.

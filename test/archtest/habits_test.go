@@ -22,7 +22,7 @@ func (t *tree) habits() []violation {
 	for _, s := range t.files {
 		clock := timePackage(s)
 		// In a bubble sleeping takes no time and is how the clock is moved.
-		virtualTime := slices.ContainsFunc(s.imports, func(i imported) bool { return i.path == module+"/internal/virtualtime" })
+		virtualTime := slices.ContainsFunc(s.imports, func(i imported) bool { return i.path == module+"/test/virtualtime" })
 		timeless, why := "", ""
 		if r := roomOf(s.dir); r != nil && !s.test && !slices.Contains(stopwatches, s.name) {
 			for _, m := range []map[string]string{pure, deterministic} {

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/deputy-id/deputy/api/wire"
-	"github.com/deputy-id/deputy/internal/testcluster"
+	"github.com/deputy-id/deputy/test/testcluster"
 )
 
 func TestIdleNodesUseLittleMoreCPUThanEtcd(t *testing.T) {

@@ -24,7 +24,7 @@ var rooms = []room{
 		reason: "writing a file that a crash can't halve knows nothing of what is in it",
 	},
 	{
-		dir:    "internal/racedetector",
+		dir:    "test/racedetector",
 		reason: "how tests were built knows nothing of what they test",
 	},
 	{
@@ -32,8 +32,8 @@ var rooms = []room{
 		reason: "what the operating system says of the machine depends on nothing that runs on it",
 	},
 	{
-		dir:       "internal/virtualtime",
-		mayImport: []string{"internal/racedetector"},
+		dir:       "test/virtualtime",
+		mayImport: []string{"test/racedetector"},
 		reason:    "a bubble of virtual time knows nothing of what is tested in it",
 	},
 	{
@@ -52,7 +52,7 @@ var rooms = []room{
 		reason:    "what others have made is judged by what is passed in, keys, rules and the time, and by nothing else; were it to know the log or the network, a forged token could reach them",
 	},
 	{
-		dir:       "internal/hostile",
+		dir:       "test/hostile",
 		mayImport: []string{"identity"},
 		reason:    "whoever forges must not lean on the code that has to notice",
 	},
@@ -164,45 +164,45 @@ var rooms = []room{
 		reason:    "the command turns flags into options and answers into text; what it needs of the inner rooms it asks of server or over the wire",
 	},
 	{
-		dir:       "internal/testcluster",
+		dir:       "test/testcluster",
 		mayImport: []string{"identity", "cluster", "api/wire", "client", "server"},
 		reason:    "a cluster in one process starts what an operator starts; reaching around server would test something else",
 	},
 	{
-		dir:    "internal/testbinary",
+		dir:    "test/testbinary",
 		reason: "what builds the binary for tests knows it as a command only",
 	},
 	{
-		dir:       "internal/faults",
-		mayImport: []string{"identity", "api/wire", "client", "internal/testbinary"},
+		dir:       "test/faults",
+		mayImport: []string{"identity", "api/wire", "client", "test/testbinary"},
 		reason:    "the fault tests drive real binaries from outside, as a user would",
 	},
 	{
-		dir:       "internal/interop",
-		mayImport: []string{"identity", "api/wire", "client", "internal/testbinary"},
+		dir:       "test/interop",
+		mayImport: []string{"identity", "api/wire", "client", "test/testbinary"},
 		reason:    "clients that others wrote are driven against real binaries from outside, as their users do; what they need of a node they ask over the wire",
 	},
 	{
-		dir:       "internal/sim",
+		dir:       "test/sim",
 		mayImport: []string{"identity", "revocation", "policy", "tokens", "fsm", "cluster"},
 		reason:    "the laboratory wires the parts that hold the promises the way server does, without the parts that need a socket or a real clock; nothing may stand on it",
 	},
 	{
 		dir:       "test/compat",
-		mayImport: []string{"internal/testbinary"},
+		mayImport: []string{"test/testbinary"},
 		reason:    "what was released is compared from outside, so that the same code can list an old version",
 	},
 	{
 		dir:       "test/thirdparty",
-		mayImport: []string{"identity", "api/wire", "client", "server", "internal/testcluster"},
+		mayImport: []string{"identity", "api/wire", "client", "server", "test/testcluster"},
 		reason:    "software of others meets a whole cluster over the wire; of server it sets the issuer, as an operator does",
 	},
 	{
-		dir:    "internal/mutants",
+		dir:    "test/mutants",
 		reason: "the mutation check knows the project as text and runs it as a command: were it to import a part, a broken part would break the check",
 	},
 	{
-		dir:    "internal/archtest",
+		dir:    "test/archtest",
 		reason: "the fences stand on nothing they fence",
 	},
 	{
@@ -241,13 +241,13 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "github.com/hashicorp/raft",
-		rooms:     []string{"cluster", "fsm", "bench", "internal/sim"},
+		rooms:     []string{"cluster", "fsm", "bench", "test/sim"},
 		alsoTests: true,
 		reason:    "others that hold raft types would decide by them, such as by LastContact, which proves nothing (bench and tests feed a state machine without a cluster; the laboratory gives raft a network and disks that fail)",
 	},
 	{
 		path:   "github.com/hashicorp/raft-boltdb",
-		rooms:  []string{"cluster", "internal/faults"},
+		rooms:  []string{"cluster", "test/faults"},
 		reason: "the log's storage is a private matter of consensus (the fault tests read it to aim and judge damage)",
 	},
 	{
@@ -257,7 +257,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:   "go.etcd.io/bbolt",
-		rooms:  []string{"cluster", "internal/faults"},
+		rooms:  []string{"cluster", "test/faults"},
 		reason: "the log's storage is a private matter of consensus (the fault tests read it to aim and judge damage)",
 	},
 	{
@@ -277,7 +277,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "github.com/stretchr/testify",
-		rooms:     []string{"internal/testcluster", "internal/faults"},
+		rooms:     []string{"test/testcluster", "test/faults"},
 		alsoTests: true,
 		reason:    "it is for tests and must not end up in the binary",
 	},
@@ -328,13 +328,13 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "testing",
-		rooms:     []string{"internal/testcluster", "internal/faults", "internal/virtualtime"},
+		rooms:     []string{"test/testcluster", "test/faults", "test/virtualtime"},
 		alsoTests: true,
 		reason:    "a binary that imports testing has its flags",
 	},
 	{
 		path:   "testing/synctest",
-		rooms:  []string{"internal/virtualtime"},
+		rooms:  []string{"test/virtualtime"},
 		reason: "in a bubble of its own the race detector dies now and then, and kills the process, where two timers fire at once; virtualtime.Test prevents it",
 	},
 	{
@@ -393,6 +393,6 @@ var excused = map[string]string{
 // Reasons of the habits that habits_test.go looks for.
 const (
 	reasonInit  = "init() runs before anybody could pass it an option, in an order nobody reads; use a constructor"
-	reasonSleep = "a test that sleeps is slow when all is well and fails when the machine is busy; wait for the condition with a deadline, or use internal/virtualtime"
+	reasonSleep = "a test that sleeps is slow when all is well and fails when the machine is busy; wait for the condition with a deadline, or use test/virtualtime"
 	reasonState = "package state can't be given to three nodes in one process; hold it in a value that somebody makes"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/deputy-id/deputy/internal/testbinary"
+	"github.com/deputy-id/deputy/test/testbinary"
 )
 
 const defaultRounds = 20
