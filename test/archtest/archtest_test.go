@@ -9,27 +9,27 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestProjectKeepsItsFences(t *testing.T) {
+func TestProjectFollowsTheImportRules(t *testing.T) {
 	project := parseProject(t)
-	for _, v := range project.fences() {
+	for _, v := range project.checkImports() {
 		t.Error(v)
 	}
 }
 
-func TestProjectKeepsItsHabits(t *testing.T) {
+func TestProjectFollowsTheConventions(t *testing.T) {
 	project := parseProject(t)
-	for _, v := range project.habits() {
+	for _, v := range project.checkConventions() {
 		t.Error(v)
 	}
 }
 
-func TestFloorPlanPointsDownOnly(t *testing.T) {
+func TestLayersImportOnlyDownwards(t *testing.T) {
 	height := map[string]int{}
-	for i, r := range rooms {
+	for i, r := range layers {
 		require.NotContains(t, height, r.dir, "listed twice")
 		require.NotEmpty(t, r.reason, r.dir)
 		for _, dir := range r.mayImport {
-			require.Contains(t, height, dir, "%s may import %s, which stands above it or nowhere", r.dir, dir)
+			require.Contains(t, height, dir, "%s may import %s, which is above it or not listed", r.dir, dir)
 		}
 		height[r.dir] = i
 	}
@@ -48,7 +48,7 @@ func TestPlantedViolationIsCaught(t *testing.T) {
 		"domain in the cluster":            {"cluster/x.go", `import _ "` + own + `identity"`, []string{"cluster may import internal/privatefile of this project"}},
 		"mint in a replayed log":           {"fsm/x.go", `import _ "` + own + `tokens"`, []string{"no side effect"}},
 		"server from a handler":            {"api/x.go", `import _ "` + own + `server"`, []string{"close the circle"}},
-		"wire is a room of its own":        {"api/wire/x.go", `import _ "` + own + `api"`, []string{"api/wire may import identity"}},
+		"wire is a layer of its own":       {"api/wire/x.go", `import _ "` + own + `api"`, []string{"api/wire may import identity"}},
 		"raft in a client":                 {"client/x.go", `import _ "github.com/hashicorp/raft"`, []string{"github.com/hashicorp/raft is for cluster, fsm, bench, test/sim and for tests", "client imports the standard library only"}},
 		"jwx in a test elsewhere":          {"api/x_test.go", `import _ "github.com/lestrrat-go/jwx/v2/jws"`, []string{"(a test)", "is for tokens and for tests of proofs only"}},
 		"a version below a path":           {"api/x.go", `import _ "github.com/lestrrat-go/jwx/v2/jwt"`, []string{"is for tokens and for tests of proofs only"}},
@@ -58,9 +58,11 @@ func TestPlantedViolationIsCaught(t *testing.T) {
 		"I/O in the domain":                {"identity/x.go", `import _ "os"`, []string{"does no I/O"}},
 		"dice in the state machine":        {"fsm/x.go", `import _ "math/rand/v2"`, []string{"fsm is deterministic"}},
 		"test library in the binary":       {"server/x.go", `import _ "github.com/getkin/kin-openapi/openapi3"`, []string{"is for tests only"}},
-		"package without a place":          {"util/x.go", ``, []string{"util is in no room"}},
+		"package without a place":          {"util/x.go", ``, []string{"util is in no layer"}},
 		"clock in the state machine":       {"fsm/x.go", "import \"time\"\nvar x = time.Now", []string{"fsm/x.go:3 uses time.Now in fsm", "drift apart"}},
 		"clock under another name":         {"policy/x.go", "import clock \"time\"\nfunc f() { _ = clock.Now() }", []string{"uses time.Now in policy"}},
+		"harness in the product":           {"server/x.go", `import _ "` + own + `test/testcluster"`, []string{"no product package imports test/"}},
+		"benchmark in the product":         {"server/x.go", `import _ "` + own + `bench/load"`, []string{"only cmd/deputy imports bench/"}},
 		"init":                             {"api/x.go", `func init() {}`, []string{"api/x.go:2 declares init()"}},
 		"bubble without care":              {"cluster/x_test.go", `import _ "testing/synctest"`, []string{"is for test/virtualtime only"}},
 		"sleep in a test":                  {"api/x_test.go", "import \"time\"\nfunc f() { time.Sleep(1) }", []string{"calls time.Sleep in a test"}},
@@ -84,7 +86,7 @@ func TestWhatIsAllowedPasses(t *testing.T) {
 		"downward arrow":             {"tokens/x.go", `import _ "` + own + `policy"`},
 		"own subfolder":              {"cluster/sub/x.go", `import _ "` + own + `cluster"`},
 		"tests import more":          {"tokens/x_test.go", `import _ "` + own + `revocation"`},
-		"judge in tests of one room": {"proofs/x_test.go", `import _ "github.com/lestrrat-go/jwx/v2/jwt"`},
+		"judge in a listed package":  {"proofs/x_test.go", `import _ "github.com/lestrrat-go/jwx/v2/jwt"`},
 		"judge in a test":            {"api/x_test.go", `import _ "github.com/getkin/kin-openapi/openapi3"`},
 		"near namesake":              {"client/x_test.go", `import _ "github.com/hashicorp/rafting"`},
 		"pool":                       {"api/x.go", "import \"sync\"\nvar pool sync.Pool\nfunc f() { pool.Put(1) }"},
@@ -110,7 +112,7 @@ func violationsOfSource(t *testing.T, file, text string) string {
 	planted, err := parse(fstest.MapFS{file: {Data: []byte(text)}})
 	require.NoError(t, err)
 	var all []string
-	for _, v := range append(planted.fences(), planted.habits()...) {
+	for _, v := range append(planted.checkImports(), planted.checkConventions()...) {
 		all = append(all, string(v))
 	}
 	return strings.Join(all, "\n")

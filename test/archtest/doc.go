@@ -1,6 +1,5 @@
-// Package archtest holds the project to its floor plan: which package may import which, and a few habits
-// that a compiler does not see. It is tests only; each failure names the file, the line, the rule and the
-// reason for the rule, so that whoever trips over a fence learns why it stands there.
+// Package archtest enforces the rules that the compiler does not: which package may import which, and a few coding
+// conventions. It contains only tests. Each failure names the file, the line, the rule and its reason.
 //
-// The rules are data in rules_test.go. To change the floor plan is to change that file, in the open.
+// The rules are data in rules_test.go. To change the architecture, change that file.
 package archtest

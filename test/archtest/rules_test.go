@@ -3,18 +3,18 @@ package archtest
 // module is the import path that own packages begin with.
 const module = "github.com/deputy-id/deputy"
 
-// room is one folder of the floor plan. Its packages may import those of mayImport, and nothing else of the
-// project; their tests may import more.
-type room struct {
-	dir       string   // this folder; a folder below it belongs to it unless it is a room of its own
+// layer is a package with the packages below its folder. Of this project, it may import only mayImport.
+// Its tests may import more.
+type layer struct {
+	dir       string   // this folder; a folder below it belongs to it unless it is a layer of its own
 	mayImport []string // folders of the project
 	reason    string
 }
 
 const reasonHandlers = "handlers import the frame and never each other, so each package can be read and rebuilt alone"
 
-// floors, bottom up. Arrows point down only.
-var rooms = []room{
+// layers are listed from the bottom up. Imports point only downwards.
+var layers = []layer{
 	{
 		dir:    "identity",
 		reason: "the domain stands on nothing, so that a replicated state machine, a token library and a client can all hold it without dragging anything along",
@@ -98,7 +98,7 @@ var rooms = []room{
 	{
 		dir:       "api",
 		mayImport: []string{"identity", "revocation", "policy", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api/wire"},
-		reason:    "handlers stand on the floors below and are wired from above; importing server would close the circle",
+		reason:    "handlers use the layers below and are wired from above; importing server would close the circle",
 	},
 	{
 		dir:       "api/oauth",
@@ -161,7 +161,7 @@ var rooms = []room{
 	{
 		dir:       "cmd/deputy",
 		mayImport: []string{"identity", "policy", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine"},
-		reason:    "the command turns flags into options and answers into text; what it needs of the inner rooms it asks of server or over the wire",
+		reason:    "the command turns flags into options and answers into text; what it needs of the inner packages it asks of server or over the wire",
 	},
 	{
 		dir:       "test/testcluster",
@@ -203,7 +203,7 @@ var rooms = []room{
 	},
 	{
 		dir:    "test/archtest",
-		reason: "the fences stand on nothing they fence",
+		reason: "the rules must not depend on the code that they check",
 	},
 	{
 		dir:       "deploy",
@@ -215,69 +215,69 @@ var rooms = []room{
 // restricted says that a package may be imported in a few places only.
 type restricted struct {
 	path      string   // import path; those below it are meant as well
-	rooms     []string // where it is welcome; empty: in tests only
-	alsoTests bool     // tests of all other rooms may import it too
-	testsOf   []string // tests of these rooms may import it too
+	users     []string // the packages that may import it; empty: only tests may
+	alsoTests bool     // tests of all other packages may import it too
+	testsOf   []string // tests of these packages may import it too
 	reason    string
 }
 
 var restrictions = []restricted{
 	{
 		path:      "github.com/valyala/fasthttp",
-		rooms:     []string{"api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "bench"},
+		users:     []string{"api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "bench"},
 		alsoTests: true,
 		reason:    "its request buffers die with the handler; whoever sees one must know that rule (bench needs it for the ceiling it compares with)",
 	},
 	{
 		path:   "github.com/fasthttp",
-		rooms:  []string{"api", "proxy"},
+		users:  []string{"api", "proxy"},
 		reason: "its request buffers die with the handler; whoever sees one must know that rule",
 	},
 	{
 		path:    "github.com/lestrrat-go/jwx",
-		rooms:   []string{"tokens"},
+		users:   []string{"tokens"},
 		testsOf: []string{"proofs"},
 		reason:  "its parsers accept many spellings of one token and it is frozen by its authors; behind tokens it can be replaced (in the tests of proofs it is the judge: what is accepted there it must accept too)",
 	},
 	{
 		path:      "github.com/hashicorp/raft",
-		rooms:     []string{"cluster", "fsm", "bench", "test/sim"},
+		users:     []string{"cluster", "fsm", "bench", "test/sim"},
 		alsoTests: true,
 		reason:    "others that hold raft types would decide by them, such as by LastContact, which proves nothing (bench and tests feed a state machine without a cluster; the laboratory gives raft a network and disks that fail)",
 	},
 	{
 		path:   "github.com/hashicorp/raft-boltdb",
-		rooms:  []string{"cluster", "test/faults"},
+		users:  []string{"cluster", "test/faults"},
 		reason: "the log's storage is a private matter of consensus (the fault tests read it to aim and judge damage)",
 	},
 	{
 		path:   "github.com/hashicorp/raft-autopilot",
-		rooms:  []string{"cluster"},
+		users:  []string{"cluster"},
 		reason: "who votes is a private matter of consensus",
 	},
 	{
 		path:   "go.etcd.io/bbolt",
-		rooms:  []string{"cluster", "test/faults"},
+		users:  []string{"cluster", "test/faults"},
 		reason: "the log's storage is a private matter of consensus (the fault tests read it to aim and judge damage)",
 	},
 	{
 		path:   "github.com/hashicorp/memberlist",
-		rooms:  []string{"cluster"},
+		users:  []string{"cluster"},
 		reason: "gossip carries keys and bytes; who knows their meaning must not know the carrier",
 	},
 	{
 		path:   "github.com/cedar-policy/cedar-go",
-		rooms:  []string{"policy"},
+		users:  []string{"policy"},
 		reason: "a policy language is what policies are written in and no more; who decides by its types would decide beside the model's own rules (its parser, validator and syntax tree are still called experimental by their authors: behind policy they can change)",
 	},
 	{
 		path:   "github.com/spf13/cobra",
-		rooms:  []string{"cmd/deputy"},
+		users:  []string{"cmd/deputy"},
 		reason: "flags end where options begin",
 	},
 	{
 		path:      "github.com/stretchr/testify",
-		rooms:     []string{"test/testcluster", "test/faults"},
+		users:     []string{"test/testcluster", "test/faults"},
 		alsoTests: true,
 		reason:    "it is for tests and must not end up in the binary",
 	},
@@ -328,24 +328,24 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "testing",
-		rooms:     []string{"test/testcluster", "test/faults", "test/virtualtime"},
+		users:     []string{"test/testcluster", "test/faults", "test/virtualtime"},
 		alsoTests: true,
 		reason:    "a binary that imports testing has its flags",
 	},
 	{
 		path:   "testing/synctest",
-		rooms:  []string{"test/virtualtime"},
+		users:  []string{"test/virtualtime"},
 		reason: "in a bubble of its own the race detector dies now and then, and kills the process, where two timers fire at once; virtualtime.Test prevents it",
 	},
 	{
 		path:      "unsafe",
-		rooms:     []string{"tokens", "api", "revocation", "client", "bench/load"},
+		users:     []string{"tokens", "api", "revocation", "client", "bench/load"},
 		alsoTests: true,
 		reason:    "only where a measured hot path asks for it, or a system call that the standard library has no function for, in one small file that states the lifetime rule",
 	},
 }
 
-// stdlibOnly are rooms that import the standard library and the rooms they may, but no other module than besides has.
+// stdlibOnly are packages that import the standard library and the packages they may, but no other module than besides has.
 var stdlibOnly = map[string]string{
 	"identity":   "the domain must outlive every dependency",
 	"proofs":     "what reads the bytes of strangers is to be read in full, and to mean what the RFCs say rather than what a library took them for",
@@ -356,18 +356,18 @@ var stdlibOnly = map[string]string{
 	"client":     "a client is linked into other people's programs and brings them no dependency",
 }
 
-// besides are the modules that such a room imports all the same.
+// besides are the modules that such a package imports all the same.
 var besides = map[string][]string{
 	"policy": {"github.com/cedar-policy/cedar-go"},
 }
 
-// noOutside are packages of the standard library that a room without I/O does not import.
+// noOutside are packages of the standard library that a package without I/O does not import.
 var noOutside = []string{
 	"os", "os/exec", "os/signal", "net", "net/http", "io/fs", "path/filepath", "syscall", "log", "log/slog",
 	"database/sql", "math/rand", "math/rand/v2", "crypto/rand",
 }
 
-// pure are rooms without I/O, clock and randomness.
+// pure are packages without I/O, clock and randomness.
 var pure = map[string]string{
 	"identity": "everything in the domain may run inside a replicated state machine",
 	"policy":   "a decision must follow from its request alone, or it can't be explained afterwards",
@@ -375,12 +375,12 @@ var pure = map[string]string{
 	"sessions": "the time comes with the session or the question, so that what has ended is one thing to all who ask",
 }
 
-// deterministic are rooms in which the same input gives the same state on every node.
+// deterministic are packages in which the same input gives the same state on every node.
 var deterministic = map[string]string{
 	"fsm": "replicas that read a clock or a die drift apart; times and ids enter before the log",
 }
 
-// stopwatches are files of such rooms that measure how long something took, for a metric or a log line, and
+// stopwatches are files of such packages that measure how long something took, for a metric or a log line, and
 // keep the result out of the state.
 var stopwatches = []string{"fsm/snapshot.go", "fsm/restore.go"}
 
@@ -390,7 +390,7 @@ var excused = map[string]string{
 	"testcluster.handedOut": "the ports that it counts are the machine's, whoever asks for them",
 }
 
-// Reasons of the habits that habits_test.go looks for.
+// Reasons for the rules in conventions_test.go.
 const (
 	reasonInit  = "init() runs before anybody could pass it an option, in an order nobody reads; use a constructor"
 	reasonSleep = "a test that sleeps is slow when all is well and fails when the machine is busy; wait for the condition with a deadline, or use test/virtualtime"

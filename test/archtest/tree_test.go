@@ -115,11 +115,11 @@ func below(name, parent string) bool {
 	return name == parent || strings.HasPrefix(name, parent+"/")
 }
 
-// roomOf returns the innermost room that holds the folder.
-func roomOf(dir string) *room {
-	var best *room
-	for i := range rooms {
-		r := &rooms[i]
+// layerOf returns the innermost layer that holds the folder.
+func layerOf(dir string) *layer {
+	var best *layer
+	for i := range layers {
+		r := &layers[i]
 		if below(dir, r.dir) && (best == nil || len(r.dir) > len(best.dir)) {
 			best = r
 		}

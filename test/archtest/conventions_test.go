@@ -13,8 +13,8 @@ import (
 // clockReads are the functions of package time by which the hour gets into a result.
 var clockReads = []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
 
-// habits checks what the compiler allows and this project does not.
-func (t *tree) habits() []violation {
+// checkConventions checks what the compiler allows and this project does not.
+func (t *tree) checkConventions() []violation {
 	var found []violation
 	report := func(pos token.Pos, what, reason string) {
 		found = append(found, violation(fmt.Sprintf("%s %s\n\treason: %s", t.at(pos), what, reason)))
@@ -24,7 +24,7 @@ func (t *tree) habits() []violation {
 		// In a bubble sleeping takes no time and is how the clock is moved.
 		virtualTime := slices.ContainsFunc(s.imports, func(i imported) bool { return i.path == module+"/test/virtualtime" })
 		timeless, why := "", ""
-		if r := roomOf(s.dir); r != nil && !s.test && !slices.Contains(stopwatches, s.name) {
+		if r := layerOf(s.dir); r != nil && !s.test && !slices.Contains(stopwatches, s.name) {
 			for _, m := range []map[string]string{pure, deterministic} {
 				if reason, ok := m[r.dir]; ok {
 					timeless, why = r.dir, reason
