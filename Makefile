@@ -80,7 +80,7 @@ fuzz-long: ## the same for LONG_FUZZ (20m) each
 
 # Latency has five runs of each in itself. It is measured as the kernel schedules everybody, and by realtime scheduling where
 # that is allowed.
-bench: build ## BENCH_RUNS (3) runs of each benchmark but of latency, and their figures into docs/performance.md; then a large store
+bench: build ## BENCH_RUNS (3) runs of each benchmark but of latency, and their figures into docs/performance-results.md; then a large store
 	@rm -rf bin/bench && mkdir -p bin/bench
 	@runs=$(BENCH_RUNS); by=; measure() { name=$$1; shift; for run in $$(seq $$runs); do \
 		echo "== $$name, run $$run of $$runs"; \
@@ -92,7 +92,7 @@ bench: build ## BENCH_RUNS (3) runs of each benchmark but of latency, and their 
 	measure 6-writes writes; runs=1; measure 5-latency latency --self; \
 	if chrt --rr 1 true; then by="chrt --rr 1"; measure 5-latency-realtime latency --self; \
 	else echo "latency by realtime scheduling is left out: the line above says why"; fi
-	./$(BIN) bench report bin/bench/*.json --combine --markdown --level 4 --into docs/performance.md
+	./$(BIN) bench report bin/bench/*.json --combine --markdown --into docs/performance-results.md
 	./$(BIN) bench scale --agents 100000 --delegations 1000000
 
 microbench: ## micro-benchmarks with allocations

@@ -170,3 +170,11 @@ func nodeAddresses(c *client.Client) ([]string, error) {
 	}
 	return addresses, nil
 }
+
+func orDefault[T comparable](value, fallback T) T {
+	var zero T
+	if value == zero {
+		return fallback
+	}
+	return value
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/bench/load"
+	"github.com/deputy-id/deputy/bench/result"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
 )
@@ -65,11 +66,11 @@ func (o *LoadOptions) validate() error {
 
 // LoadReport is what loading took.
 type LoadReport struct {
-	Environment Environment `json:"environment"`
-	Load        string      `json:"load"`
-	Batch       int         `json:"batch"`
-	Concurrency int         `json:"concurrency"`
-	Stages      []Loaded    `json:"stages"`
+	Environment result.Environment `json:"environment"`
+	Load        string             `json:"load"`
+	Batch       int                `json:"batch"`
+	Concurrency int                `json:"concurrency"`
+	Stages      []Loaded           `json:"stages"`
 }
 
 // Loaded is one kind of object.
@@ -93,7 +94,7 @@ func Load(ctx context.Context, o LoadOptions) (*LoadReport, error) {
 	}
 	people := newPopulation(o.Agents, o.Delegations, time.Now())
 	report := &LoadReport{
-		Environment: environment(), Load: "closed loop over POST /api/v1/bulk", Batch: o.Batch, Concurrency: o.Concurrency,
+		Environment: environmentOf(), Load: "closed loop over POST /api/v1/bulk", Batch: o.Batch, Concurrency: o.Concurrency,
 	}
 	for _, stage := range people.bulkStages(o.Agents, o.Delegations) {
 		l := &loading{LoadOptions: o, stage: stage, seen: load.NewSample(1), outcome: Loaded{Kind: stage.kind}}

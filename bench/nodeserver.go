@@ -19,8 +19,8 @@ import (
 // maxNodeSpec bounds the line that a node of a benchmark is told what it is by.
 const maxNodeSpec = 64 << 10
 
-// nodeReady bounds the start of a node: seconds on an idle machine.
-const nodeReady = 60 * time.Second
+// nodeReady bounds the start of a node: seconds when empty, minutes with a very large store.
+const nodeReady = 15 * time.Minute
 
 // nodeSpec is what a node of a benchmark's own cluster is told on its standard input: a join token is a secret, and
 // command lines can be read by anybody.

@@ -1,106 +1,134 @@
 package bench
 
 import (
-	"fmt"
 	"io"
 	"maps"
 	"slices"
-	"time"
+
+	"github.com/deputy-id/deputy/bench/report"
+	"github.com/deputy-id/deputy/bench/result"
 )
 
-// Met reports whether mint speed over the full store is what the project asks for.
+// ScaleReport describes the cost of a full store.
+type ScaleReport struct {
+	Environment  result.Environment `json:"environment"`
+	Objects      []Objects          `json:"objects"`
+	HeapBytes    uint64             `json:"heap_bytes"` // live
+	Batch        int                `json:"batch"`
+	SnapshotCall struct {
+		Median float64 `json:"median_ms"`
+		Max    float64 `json:"max_ms"`
+	} `json:"snapshot_call"` // blocks Apply
+	PersistMillis float64            `json:"persist_ms"` // does not block Apply
+	RestoreMillis float64            `json:"restore_ms"`
+	SnapshotBytes int64              `json:"snapshot_bytes"`
+	Mint          []MintAtSize       `json:"mint"`
+	Introspect    []IntrospectAtSize `json:"introspect"`
+	LookUp        LookUp             `json:"revoked"`
+	Needed        int64              `json:"memory_needed"`
+	Rounds        int                `json:"rounds"`
+	RoundMillis   int64              `json:"round_ms"`
+}
+
+// Objects describes the cost of one kind of object.
+type Objects struct {
+	Kind    string  `json:"kind"`
+	Count   int     `json:"count"`
+	Bytes   float64 `json:"bytes_each"` // of live heap
+	LogSize float64 `json:"log_bytes_each"`
+	Rate    float64 `json:"applies_per_sec"` // without a disk
+}
+
+// FullToEmpty compares an operation's rate with a full and with an empty store.
+type FullToEmpty struct {
+	Full   result.Spread `json:"full"`
+	Empty  result.Spread `json:"empty"`
+	Ratio  result.Spread `json:"ratio"`
+	Target float64       `json:"target"` // 0: none
+	Met    bool          `json:"met"`
+}
+
+// MintAtSize compares mints per second of CPU time.
+type MintAtSize struct {
+	Session string  `json:"session"`
+	Picked  string  `json:"picked"`        // how agents are chosen
+	Garbage float64 `json:"garbage_bytes"` // per mint
+	GCNanos float64 `json:"gc_ns"`         // per mint with the full store; the ratio includes it
+	FullToEmpty
+}
+
+// IntrospectAtSize compares verifications per second of CPU time.
+type IntrospectAtSize struct {
+	Tokens string  `json:"tokens"` // seen before, or not
+	Nanos  float64 `json:"set_ns"` // that the revocations add to each
+	FullToEmpty
+}
+
+// LookUp is the time that the revocation set takes for the handles of a valid token.
+type LookUp struct {
+	Handles int           `json:"handles"`
+	Full    result.Spread `json:"full_ns"`
+	Empty   result.Spread `json:"empty_ns"`
+	Target  float64       `json:"target_ns"`
+	Met     bool          `json:"met"`
+}
+
+// Met reports whether all targets are met.
 func (r *ScaleReport) Met() bool {
-	for _, m := range r.Mint {
-		if !m.Met {
-			return false
-		}
-	}
-	for _, i := range r.Introspect {
-		if !i.Met {
-			return false
-		}
-	}
-	return r.Asked.Met
+	return r.LookUp.Met && !slices.ContainsFunc(r.Mint, func(m MintAtSize) bool { return !m.Met }) &&
+		!slices.ContainsFunc(r.Introspect, func(i IntrospectAtSize) bool { return !i.Met })
 }
 
-// WriteJSON writes the report as one JSON document.
-func (r *ScaleReport) WriteJSON(w io.Writer) error { return writeJSON(w, r) }
-
-// WriteTable writes the report for people.
+// WriteTable writes the report for a terminal.
 func (r *ScaleReport) WriteTable(w io.Writer) error {
-	p := &printer{w: w}
-	p.environment(r.Environment)
-	p.line("one state machine in this process, filled by commands of %d objects; no disk under the log", r.Batch)
-	p.line("")
-	p.table(func(row func(cells ...any)) {
-		row("KIND", "COUNT", "HEAP BYTES EACH", "LOG BYTES EACH", "APPLIES/S")
-		for _, o := range r.Objects {
-			row(o.Kind, whole(float64(o.Count)), whole(o.Bytes), whole(o.LogSize), whole(o.Rate))
-		}
-	})
-	p.line("live heap %s MiB", whole(float64(r.HeapBytes)/(1<<20)))
-	p.line("")
-	p.line("snapshot call %s (median), %s (longest); writing %.0f ms, %s MiB; restoring %.0f ms",
-		inMillis(r.SnapshotCall.Median), inMillis(r.SnapshotCall.Max), r.PersistMillis, whole(float64(r.SnapshotBytes)/(1<<20)), r.RestoreMillis)
-	p.line("")
-	p.table(func(row func(cells ...any)) {
-		row("MINT (VIEW, DECIDE, SIGN)", "AGENTS", "FULL STORE/S", "EMPTY STORE/S", "GARBAGE, BYTES EACH", "COLLECTING IT, NS EACH")
-		for _, m := range r.Mint {
-			row(m.Session, m.Picked, whole(m.Full.Median), whole(m.Empty.Median), whole(m.Garbage), whole(m.GCNanos))
-		}
-	})
-	p.line("%d rounds of %d ms of CPU time each, taken in turns", r.Rounds, r.RoundMillis)
-	p.line("")
-	p.line("set asked for %d handles, none revoked: %.0f ns with all live (p25–p75 %.0f–%.0f), %.0f ns empty; asked for: at most %.0f ns: %s",
-		r.Asked.Handles, r.Asked.Full.Median, r.Asked.Full.Low, r.Asked.Full.High, r.Asked.Empty.Median, r.Asked.Target, metOrMissed(r.Asked.Met))
-	p.table(func(row func(cells ...any)) {
-		row("VERIFY (PARSE, CACHE OR SIGNATURE, SET)", "ALL LIVE/S", "EMPTY SET/S", "NS MORE EACH")
-		for _, i := range r.Introspect {
-			row("tokens "+i.Tokens, whole(i.Full.Median), whole(i.Empty.Median), whole(i.Nanos))
-		}
-	})
-	for _, i := range r.Introspect {
-		if i.Target == 0 {
-			p.line("ratio verifying with all revocations live / with none, tokens %s, = %.3f; over HTTP see --restart", i.Tokens, i.Ratio.Median)
-			continue
-		}
-		p.ratio("verifying with all revocations live / with none, tokens "+i.Tokens+",", i.Ratio, i.Target, i.Met)
+	var d report.Document
+	d.Environment(&r.Environment)
+	d.Line("One state machine without a disk; %d objects per command; %d alternating rounds of %d ms.", r.Batch, r.Rounds, r.RoundMillis)
+	t := d.Table("Objects", 1, "Kind", "Count", "Heap bytes each", "Log bytes each", "Applies/s")
+	for _, o := range r.Objects {
+		t.Row(o.Kind, o.Count, o.Bytes, o.LogSize, o.Rate)
 	}
+	d.Line("Live heap: %s.", report.Bytes(int64(r.HeapBytes)))
+	d.Line("Snapshot of %s: call %s (median), %s (max); writing %.0f ms; restoring %.0f ms.", report.Bytes(r.SnapshotBytes),
+		report.Latency(1e3*r.SnapshotCall.Median), report.Latency(1e3*r.SnapshotCall.Max), r.PersistMillis, r.RestoreMillis)
+	l := r.LookUp
+	d.Line("Lookup of %d handles: %.0f ns (p25–p75 %s), %.0f ns in an empty set; target %.0f ns: %s.",
+		l.Handles, l.Full.Median, report.Quartiles(l.Full, report.Count), l.Empty.Median, l.Target, report.Met(l.Met))
+	t = speedTable(&d, "Mint: read the view, decide, sign", "Garbage bytes", "GC ns")
 	for _, m := range r.Mint {
-		p.ratio(fmt.Sprintf("mint over the full store / over an empty one, %s, agents %s,", m.Session, m.Picked), m.Ratio, m.Target, m.Met)
+		m.row(t, m.Session+", agents "+m.Picked, m.Garbage, m.GCNanos)
 	}
-	return p.err
+	t = speedTable(&d, "Verify: parse, cache or signature, revocation set", "Added ns")
+	for _, i := range r.Introspect {
+		i.row(t, "tokens "+i.Tokens, i.Nanos)
+	}
+	return d.WriteText(w)
 }
 
-func metOrMissed(met bool) string {
-	if met {
-		return "met"
-	}
-	return "MISSED"
+func speedTable(d *report.Document, title string, more ...string) *report.Block {
+	return d.Table(title, 1, append([]string{"Case", "Full/s", "Empty/s", "Ratio", "p25–p75", "Target"}, more...)...)
 }
 
-func inMillis(ms float64) time.Duration { return time.Duration(ms * float64(time.Millisecond)) }
+func (c *FullToEmpty) row(t *report.Block, name string, more ...any) {
+	target := "none"
+	if c.Target > 0 {
+		target = report.Ratio(c.Target) + ": " + report.Met(c.Met)
+	}
+	t.Row(append([]any{name, c.Full.Median, c.Empty.Median, report.Ratio(c.Ratio.Median), report.Quartiles(c.Ratio, report.Ratio), target}, more...)...)
+}
 
-// WriteJSON writes the report as one JSON document.
-func (r *LoadReport) WriteJSON(w io.Writer) error { return writeJSON(w, r) }
-
-// WriteTable writes the report for people.
+// WriteTable writes the report for a terminal.
 func (r *LoadReport) WriteTable(w io.Writer) error {
-	p := &printer{w: w}
-	p.environment(r.Environment)
-	p.line("%s: %d objects a request, %d requests under way", r.Load, r.Batch, r.Concurrency)
-	p.line("")
-	p.table(func(row func(cells ...any)) {
-		row("KIND", "CREATED", "THERE ALREADY", "SECONDS", "CREATED/S", "REQUEST P50", "P99", "MAX")
-		for _, s := range r.Stages {
-			row(s.Kind, whole(float64(s.Created)), whole(float64(s.Existing)), fmt.Sprintf("%.1f", s.Seconds), whole(s.Rate),
-				micros(s.Latency.P50), micros(s.Latency.P99), micros(s.Latency.Max))
-		}
-	})
+	var d report.Document
+	d.Environment(&r.Environment)
+	d.Line("%s: %d objects per request, %d concurrent requests", r.Load, r.Batch, r.Concurrency)
+	refused := d.Table("Refused", 2, "Kind", "Code", "Count")
+	t := d.Table("Loaded", 1, "Kind", "Created", "Existing", "Seconds", "Created/s", "Request p50", "p99", "Max")
 	for _, s := range r.Stages {
 		for _, code := range slices.Sorted(maps.Keys(s.Refused)) {
-			p.line("refused: %s: %s × %d", s.Kind, code, s.Refused[code])
+			refused.Row(s.Kind, code, s.Refused[code])
 		}
+		t.Row(s.Kind, s.Created, s.Existing, s.Seconds, s.Rate, report.Latency(s.Latency.P50), report.Latency(s.Latency.P99), report.Latency(s.Latency.Max))
 	}
-	return p.err
+	return d.WriteText(w)
 }

@@ -6,215 +6,191 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/deputy-id/deputy/bench/load"
+	"github.com/hashicorp/raft"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/deputy-id/deputy/bench/report"
 	"github.com/deputy-id/deputy/bench/result"
-	"github.com/deputy-id/deputy/internal/machine"
+	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/identity"
 )
 
-// RestartOptions say how large a data folder to make, and where.
+// RestartOptions describe the data folder of a restart.
 type RestartOptions struct {
 	ScaleOptions
-	Binary string    // deputy itself
-	Folder string    // where the data folders are made, and removed again; "": the system's for temporary files
-	Stderr io.Writer // of the servers; nil drops it
+	Binary string // deputy itself
+	Folder string // parent of the temporary data folders; "": the system's
 }
 
-// RestartReport is how long the real server takes to be ready again with a full data folder, and what it then does beside
-// one that is empty.
+// RestartReport describes the restart of a server with a full data folder.
 type RestartReport struct {
-	Environment   Environment `json:"environment"`
-	Agents        int         `json:"agents"`
-	Delegations   int         `json:"delegations"`
-	Revocations   int         `json:"revocations"`
-	Loaded        []Loaded    `json:"loaded"`
-	SnapshotBytes int64       `json:"snapshot_bytes"` // of the latest
-	LogBytes      int64       `json:"log_bytes"`      // of the log's file
-	TailEntries   uint64      `json:"tail_entries"`   // of the log behind the snapshot
-	Seconds       float64     `json:"restart_seconds"`
-	Target        float64     `json:"target_seconds"`
-	Resident      int64       `json:"resident_bytes"` // of the server once it is ready
-	Height        int64       `json:"height_bytes"`   // at its most, until then
-	Workloads     []FullEmpty `json:"workloads"`
+	Environment   result.Environment `json:"environment"`
+	Agents        int                `json:"agents"`
+	Delegations   int                `json:"delegations"`
+	Revocations   int                `json:"revocations"`
+	Loaded        []Loaded           `json:"loaded"`
+	SnapshotBytes int64              `json:"snapshot_bytes"` // of the latest
+	LogBytes      int64              `json:"log_bytes"`
+	TailEntries   uint64             `json:"tail_entries"` // of the log after the snapshot
+	Seconds       float64            `json:"restart_seconds"`
+	Target        float64            `json:"target_seconds"`
+	Resident      int64              `json:"resident_bytes"` // when the server is ready
+	Peak          int64              `json:"height_bytes"`   // until then
+	Workloads     []WorkloadAtSize   `json:"workloads"`
 }
 
-// FullEmpty is the rate of one workload at the full server and at the empty one, over HTTP.
-type FullEmpty struct {
-	Workload Workload      `json:"workload"`
-	Full     result.Spread `json:"full"`
-	Empty    result.Spread `json:"empty"`
-	Ratio    result.Spread `json:"ratio"`
-	Target   float64       `json:"target"`
-	Met      bool          `json:"met"`
+// WorkloadAtSize compares requests per second over HTTP.
+type WorkloadAtSize struct {
+	Workload Workload `json:"workload"`
+	FullToEmpty
 }
 
 const (
-	restartTarget  = 120.0 // seconds
-	readyTimeout   = 15 * time.Minute
-	readyLook      = 20 * time.Millisecond
-	restartRounds  = 4 // of Scale's rounds in one, over HTTP,
-	restartRound   = 5 // and of its turns in one turn
-	restartThreads = 32
-	revokeCallers  = 8
-	revokeBatch    = 1000
+	restartTarget      = 120.0 // seconds
+	restartConnections = 32
+	revokeCallers      = 8
+	revokeBatch        = 1000
 )
 
-// Restart fills a data folder by way of the API, kills the server, and times the next one until it is ready.
+// Restart fills a server through its API, kills it, and times its next start. Then it compares it with an empty server.
 func Restart(ctx context.Context, o RestartOptions) (_ *RestartReport, err error) {
-	o.setDefaults()
-	if err := o.validate(); err != nil {
+	if err := o.check(); err != nil {
 		return nil, err
 	}
-	folder, err := os.MkdirTemp(o.Folder, "deputy-bench-restart-")
+	var servers [2]*ownCluster // full and empty
+	var apis [2]*client.Client
+	for i := range servers {
+		if servers[i], err = startOwnCluster(ctx, ownClusterOptions{binary: o.Binary, parent: o.Folder, nodes: 1}); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, servers[i].close()) }()
+		if apis[i], err = servers[i].client(); err != nil {
+			return nil, err
+		}
+	}
+	node := servers[0].nodes[0]
+	// At its peak, the folder holds the log and three snapshots.
+	disk := 256<<20 + int64(o.Agents)*1200 + int64(o.Delegations)*900 + int64(o.Revocations)*550
+	if err := o.require("disk in "+node.spec.DataDir, disk, freeDisk(node.spec.DataDir)); err != nil {
+		return nil, err
+	}
+	r := &RestartReport{Environment: environmentOf(), Agents: o.Agents, Delegations: o.Delegations, Revocations: o.Revocations, Target: restartTarget}
+	if r.Loaded, err = o.fillServer(ctx, apis[0]); err != nil {
+		return nil, err
+	}
+	status, err := apis[0].Freshness(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("making a folder for the servers' data: %w", err)
+		return nil, fmt.Errorf("reading the applied index: %w", err)
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(folder)) }()
-	need, available := o.memoryNeed(), machine.AvailableMemory()
-	disk, free := o.diskNeed(), freeDisk(folder)
-	o.Logger.Info("needed at the most", "memory", gibibytes(need), "of", gibibytes(available), "disk", gibibytes(disk), "free", gibibytes(free))
-	if err := errors.Join(holds("memory", need, available), holds("disk in "+folder, disk, free)); err != nil {
-		return nil, err
+	node.kill()
+	if err := r.readFolder(node.spec.DataDir, status.AppliedIndex); err != nil {
+		return nil, fmt.Errorf("reading the data folder: %w", err)
 	}
-	full, err := newSavedNode(folder, "full")
-	if err != nil {
-		return nil, err
-	}
-	defer full.kill()
-	report := &RestartReport{
-		Environment: environment(), Agents: o.Agents, Delegations: o.Delegations, Revocations: o.Revocations, Target: restartTarget,
-	}
-	if err := full.start(ctx, &o); err != nil {
-		return nil, err
-	}
-	if report.Loaded, err = full.load(ctx, &o); err != nil {
-		return nil, err
-	}
-	applied, err := full.ready(ctx)
-	if err != nil {
-		return nil, err
-	}
-	full.kill()
-	if report.SnapshotBytes, report.LogBytes, report.TailEntries, err = full.saved(applied); err != nil {
-		return nil, err
-	}
-	o.Logger.Info("starting again", "snapshot", gibibytes(report.SnapshotBytes), "log_entries_behind_it", report.TailEntries)
+	o.Logger.Info("restarting", "snapshot", report.Bytes(r.SnapshotBytes), "later_log_entries", r.TailEntries)
 	began := time.Now()
-	if err := full.start(ctx, &o); err != nil {
+	if err := servers[0].launch(ctx, node); err != nil {
 		return nil, err
 	}
-	report.Seconds = time.Since(began).Seconds()
-	report.Resident, report.Height = full.memory()
+	r.Seconds, r.Resident, r.Peak = time.Since(began).Seconds(), processBytes(node.pid(), "VmRSS:"), processBytes(node.pid(), "VmHWM:")
 
-	empty, err := newSavedNode(folder, "empty")
-	if err != nil {
-		return nil, err
-	}
-	defer empty.kill()
-	if err := empty.start(ctx, &o); err != nil {
-		return nil, err
-	}
 	for _, workload := range []Workload{WorkloadMint, WorkloadIntrospect} {
-		compared, err := compareNodes(ctx, workload, full, empty, &o.ScaleOptions)
+		o.Logger.Info("comparing the full and the empty server", "workload", workload)
+		// HTTP needs longer rounds than calls in one process.
+		rates, err := measurePair(max(1, o.Rounds/4), func(side int) (float64, error) {
+			run, err := Drive(ctx, DriveOptions{
+				Workload: string(workload), Client: apis[side], Token: servers[side].token,
+				Closed: true, Connections: restartConnections, Duration: 5 * o.Round, WarmUp: o.Round,
+			})
+			if err != nil {
+				return 0, err
+			}
+			if s := run.Subjects[0]; s.Counts.Failed > 0 {
+				return 0, fmt.Errorf("%s failed: %v", workload, s.Errors)
+			}
+			return run.Subjects[0].Rate, nil
+		})
 		if err != nil {
 			return nil, err
 		}
-		report.Workloads = append(report.Workloads, compared)
+		r.Workloads = append(r.Workloads, WorkloadAtSize{workload, rates.compare(0, ScaleTarget)})
 	}
-	return report, nil
+	return r, nil
 }
 
-// compareNodes has two servers take turns at a workload.
-func compareNodes(ctx context.Context, workload Workload, full, empty *savedNode, o *ScaleOptions) (c FullEmpty, err error) {
-	o.Logger.Info("loading the full and the empty server in turns", "workload", workload)
-	c = FullEmpty{Workload: workload, Target: ScaleTarget}
-	nodes := []*savedNode{full, empty}
-	generators := make([]*load.Generator, len(nodes))
-	for i, n := range nodes {
-		f, err := newFixture(ctx, n.api, "")
-		if err != nil {
-			return c, err
-		}
-		defer func() { err = errors.Join(err, f.remove(context.WithoutCancel(ctx))) }()
-		t := load.Target{Addresses: []string{n.public}, Requests: [][]byte{f.mintRequest()}, Expect: []byte(`"access_token"`)}
-		if workload == WorkloadIntrospect {
-			minted, err := f.mint(ctx, DefaultWarmTokens)
-			if err != nil {
-				return c, err
-			}
-			t.Requests, t.Expect = nil, []byte(`"active":true`)
-			for _, token := range minted {
-				t.Requests = append(t.Requests, f.introspectRequest(token))
-			}
-		}
-		if generators[i], err = load.NewTargetGenerator(t, restartThreads); err != nil {
-			return c, err
-		}
-		defer generators[i].Close()
+func (o *ScaleOptions) fillServer(ctx context.Context, api *client.Client) ([]Loaded, error) {
+	loaded, err := Load(ctx, LoadOptions{Client: api, Agents: o.Agents, Delegations: o.Delegations, Logger: o.Logger})
+	if err != nil {
+		return nil, err
 	}
-	var rates [2][]float64
-	var ratios []float64
-	for round := range max(1, o.Rounds/restartRounds) + 1 {
-		for i := range generators {
-			i = (i + round) % len(generators)
-			result, err := generators[i].RunClosed(ctx, o.Round*restartRound)
-			if err != nil {
-				return c, fmt.Errorf("loading the %s server: %w", nodes[i].name, err)
-			}
-			if result.Failed() > 0 {
-				return c, fmt.Errorf("the %s server refused %d requests", nodes[i].name, result.Failed())
-			}
-			if round > 0 { // the first warms up
-				rates[i] = append(rates[i], result.Rate())
-			}
+	o.Logger.Info("revoking", "count", o.Revocations)
+	people, began := newPopulation(1, 1, time.Now()), time.Now()
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(revokeCallers)
+	for left := o.Revocations; left > 0 && running.Err() == nil; left -= revokeBatch {
+		handles := make([]identity.Handle, min(left, revokeBatch))
+		for i := range handles {
+			handles[i] = people.endedSession(people.now)
 		}
-		if round > 0 {
-			ratios = append(ratios, rates[0][round-1]/rates[1][round-1])
-		}
+		group.Go(func() error {
+			_, err := api.RevokeHandles(running, handles, "INC-42")
+			return err
+		})
 	}
-	c.Full, c.Empty, c.Ratio = result.SpreadOf(rates[0]), result.SpreadOf(rates[1]), result.SpreadOf(ratios)
-	c.Met = c.Ratio.Median >= c.Target
-	return c, nil
+	if err := group.Wait(); err != nil {
+		return nil, fmt.Errorf("revoking sessions: %w", err)
+	}
+	took := time.Since(began).Seconds()
+	return append(loaded.Stages, Loaded{Kind: "revocation", Created: o.Revocations, Seconds: took, Rate: float64(o.Revocations) / took}), ctx.Err()
 }
 
-// Met reports whether all figures are what the project asks for.
+// readFolder records what the next start has to read. Like a start, it ignores a half-written snapshot.
+func (r *RestartReport) readFolder(folder string, applied uint64) error {
+	log, errLog := os.Stat(filepath.Join(folder, "raft.db"))
+	store, err := raft.NewFileSnapshotStore(folder, 1, io.Discard)
+	if err = errors.Join(errLog, err); err != nil {
+		return err
+	}
+	r.LogBytes, r.TailEntries = log.Size(), applied
+	latest, err := store.List()
+	if len(latest) > 0 {
+		r.SnapshotBytes, r.TailEntries = latest[0].Size, applied-min(applied, latest[0].Index)
+	}
+	return err
+}
+
+// processBytes reads a memory field of a process. It returns 0 on systems without /proc.
+func processBytes(pid int, field string) int64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, value, _ := strings.Cut(string(status), field)
+	var kib int64
+	_, _ = fmt.Sscan(value, &kib)
+	return kib << 10
+}
+
+// Met reports whether all targets are met.
 func (r *RestartReport) Met() bool {
-	for _, w := range r.Workloads {
-		if !w.Met {
-			return false
-		}
-	}
-	return r.Seconds <= r.Target
+	return r.Seconds <= r.Target && !slices.ContainsFunc(r.Workloads, func(w WorkloadAtSize) bool { return !w.Met })
 }
 
-// WriteJSON writes the report as one JSON document.
-func (r *RestartReport) WriteJSON(w io.Writer) error { return writeJSON(w, r) }
-
-// WriteTable writes the report for people.
+// WriteTable writes the report for a terminal.
 func (r *RestartReport) WriteTable(w io.Writer) error {
-	p := &printer{w: w}
-	p.environment(r.Environment)
-	p.line("one server of this binary with a data folder, filled by POST /api/v1/bulk and /api/v1/revocations, then killed")
-	p.line("")
-	p.table(func(row func(cells ...any)) {
-		row("KIND", "CREATED", "SECONDS", "CREATED/S")
-		for _, l := range r.Loaded {
-			row(l.Kind, whole(float64(l.Created)), fmt.Sprintf("%.1f", l.Seconds), whole(l.Rate))
-		}
-	})
-	p.line("on disk: snapshot %s, log %s, of which %d entries come after the snapshot", gibibytes(r.SnapshotBytes), gibibytes(r.LogBytes), r.TailEntries)
-	p.line("from the start of the process to 200 of /readyz: %.1f s; asked for: at most %.0f s: %s", r.Seconds, r.Target, metOrMissed(r.Seconds <= r.Target))
-	p.line("resident then %s; at its height %s", gibibytes(r.Resident), gibibytes(r.Height))
-	p.line("")
-	p.table(func(row func(cells ...any)) {
-		row("OVER HTTP, CLOSED LOOP", "FULL SERVER/S", "EMPTY SERVER/S")
-		for _, f := range r.Workloads {
-			row(string(f.Workload), whole(f.Full.Median), whole(f.Empty.Median))
-		}
-	})
-	for _, f := range r.Workloads {
-		p.ratio(string(f.Workload)+" at the full server / at an empty one", f.Ratio, f.Target, f.Met)
+	var d report.Document
+	d.Environment(&r.Environment)
+	t := d.Table("One server, filled through its API and then killed", 1, "Kind", "Created", "Seconds", "Created/s")
+	for _, l := range r.Loaded {
+		t.Row(l.Kind, l.Created, l.Seconds, l.Rate)
 	}
-	return p.err
+	d.Line("On disk: snapshot %s, log %s, %d entries after the snapshot.", report.Bytes(r.SnapshotBytes), report.Bytes(r.LogBytes), r.TailEntries)
+	d.Line("Restart until ready: %.1f s; target %.0f s: %s.", r.Seconds, r.Target, report.Met(r.Seconds <= r.Target))
+	d.Line("Resident memory: %s, peak %s.", report.Bytes(r.Resident), report.Bytes(r.Peak))
+	t = speedTable(&d, "Over HTTP, closed loop")
+	for _, l := range r.Workloads {
+		l.row(t, string(l.Workload))
+	}
+	return d.WriteText(w)
 }

@@ -2,11 +2,15 @@ package bench
 
 import (
 	"encoding/json"
+	"io"
+	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/api/wire"
@@ -34,7 +38,7 @@ func TestScaleFillsAStoreAndMintsOverIt(t *testing.T) {
 		require.Positive(t, i.Full.Median, i.Tokens)
 		require.Positive(t, i.Empty.Median, i.Tokens)
 	}
-	require.Greater(t, report.Asked.Full.Median, report.Asked.Empty.Median)
+	require.Greater(t, report.LookUp.Full.Median, report.LookUp.Empty.Median)
 	require.Positive(t, report.Needed)
 	require.Len(t, report.Mint, 4, "of busy agents and of any, with and without a user")
 	for _, m := range report.Mint {
@@ -45,9 +49,8 @@ func TestScaleFillsAStoreAndMintsOverIt(t *testing.T) {
 	var table strings.Builder
 	require.NoError(t, report.WriteTable(&table))
 	require.Contains(t, table.String(), "on behalf of a user")
-	var document strings.Builder
-	require.NoError(t, report.WriteJSON(&document))
-	require.True(t, json.Valid([]byte(document.String())))
+	_, err = json.Marshal(report)
+	require.NoError(t, err, "all figures are finite")
 }
 
 func TestARestartIsThatOfARealServerWithItsData(t *testing.T) {
@@ -74,29 +77,39 @@ func TestARestartIsThatOfARealServerWithItsData(t *testing.T) {
 	require.Empty(t, left, "the data folders are removed")
 	var table strings.Builder
 	require.NoError(t, report.WriteTable(&table))
-	require.Contains(t, table.String(), "200 of /readyz")
+	require.Contains(t, table.String(), "Restart until ready")
 }
 
 func TestASnapshotHalfWrittenIsNone(t *testing.T) {
 	t.Parallel()
-	for folder, want := range map[string]uint64{
-		"2-23179-1795959509903": 23179, "2-23179-1795959509903.tmp": 0, "snapshots": 0, "2-x-1": 0,
-	} {
-		index, ok := snapshotIndex(folder)
-		require.Equal(t, want, index, folder)
-		require.Equal(t, want > 0, ok, folder)
-	}
+	folder := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(folder, "raft.db"), []byte("log"), 0o600))
+	store, err := raft.NewFileSnapshotStore(folder, 2, io.Discard)
+	require.NoError(t, err)
+	whole, err := store.Create(1, 70, 1, raft.Configuration{}, 1, nil)
+	require.NoError(t, err)
+	_, err = whole.Write([]byte("state"))
+	require.NoError(t, err)
+	require.NoError(t, whole.Close())
+	half, err := store.Create(1, 90, 1, raft.Configuration{}, 1, nil)
+	require.NoError(t, err)
+	defer half.Cancel()
+
+	var r RestartReport
+	require.NoError(t, r.readFolder(folder, 100))
+	require.Equal(t, RestartReport{LogBytes: 3, SnapshotBytes: 5, TailEntries: 30}, r)
 }
 
 func TestARunThatTheMachineCantHoldIsRefused(t *testing.T) {
-	require.NoError(t, holds("memory", 1<<30, 2<<30))
-	require.NoError(t, holds("memory", 1<<40, 0), "nobody tells how much there is")
-	require.ErrorContains(t, holds("memory", 10<<30, 1<<30), "needs 10.0 GiB of memory, and 1.0 GiB are available")
+	o := ScaleOptions{Logger: slog.New(slog.DiscardHandler)}
+	require.NoError(t, o.require("memory", 1<<30, 2<<30))
+	require.NoError(t, o.require("memory", 1<<40, 0), "nobody tells how much there is")
+	require.ErrorContains(t, o.require("memory", 10<<30, 1<<30), "needs 10 GiB of memory, and 1 GiB are available")
 	available := machine.AvailableMemory()
 	if available == 0 {
 		t.Skip("this machine does not tell how much memory it has")
 	}
-	if available > agentBytes*maxScaleObjects {
+	if available > 1000*maxScaleObjects {
 		t.Skip("this machine can hold the largest run")
 	}
 	_, err := Scale(t.Context(), ScaleOptions{Agents: maxScaleObjects, Delegations: maxScaleObjects, Revocations: maxScaleObjects})

@@ -20,7 +20,7 @@ func TestTheFormulaExplainsTheSimulation(t *testing.T) {
 	require.Len(t, report.Clusters, 3)
 	for _, c := range report.Clusters {
 		for name, figure := range map[string]struct {
-			Reckoned
+			SimRate
 			tolerance float64
 		}{
 			"questions": {c.Questions, 0.05}, "appends": {c.Appends, 0.05}, "gossip": {c.Gossip, 0.25}, // 150 denies at random times
@@ -35,7 +35,7 @@ func TestTheFormulaExplainsTheSimulation(t *testing.T) {
 	}
 	var table strings.Builder
 	require.NoError(t, report.WriteTable(&table))
-	require.Contains(t, table.String(), "LEASE QUESTIONS")
+	require.Contains(t, table.String(), "Lease requests")
 }
 
 func TestTheSameSeedSimulatesTheSame(t *testing.T) {

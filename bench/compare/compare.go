@@ -1,8 +1,7 @@
-// Package compare says whether a benchmark has become better or worse, and tells that from noise.
+// Package compare decides whether a benchmark became better or worse.
 //
-// One run against one other says little: machines are noisy, and tails more than medians. So each side may be several
-// runs, and two sides differ only where no run of the one lies among those of the other, and the medians lie further
-// apart than a tolerance. Ceilings are compared as well: where they moved, it was the machine.
+// Machines are noisy, so each side may consist of several runs. Two sides differ only if their ranges do not overlap
+// and their medians differ by more than a tolerance. A ceiling that moved points to the machine, not to the code.
 package compare
 
 import (
@@ -32,37 +31,6 @@ const (
 	Noise  Outcome = "within noise"
 )
 
-// Metric is a figure that sides are compared by.
-type Metric struct {
-	Name   string
-	Unit   string // as result.Objective has them
-	Higher bool   // is better
-	Floor  float64
-	of     func(*result.Figures) *float64
-}
-
-// Metrics lists them, in the order they are shown.
-func Metrics() []Metric {
-	return []Metric{
-		{Name: "rate", Unit: "per second", Higher: true, of: func(f *result.Figures) *float64 { return &f.Rate }},
-		{Name: "p50", Unit: "us", of: func(f *result.Figures) *float64 { return f.P50 }},
-		{Name: "p99", Unit: "us", of: func(f *result.Figures) *float64 { return f.P99 }},
-		{Name: "p99.9", Unit: "us", of: func(f *result.Figures) *float64 { return f.P999 }},
-		{Name: "share", Unit: "ratio", Higher: true, of: func(f *result.Figures) *float64 { return f.Share }},
-		{Name: "cpu", Unit: "us", of: func(f *result.Figures) *float64 { return f.CPUPer }},
-		{Name: "allocs", Unit: "count", of: func(f *result.Figures) *float64 { return f.Allocs }},
-		{Name: "errors", Unit: "share", Floor: errorFloor, of: func(f *result.Figures) *float64 { return &f.Errors }},
-	}
-}
-
-func metricNames() []string {
-	var names []string
-	for _, m := range Metrics() {
-		names = append(names, m.Name)
-	}
-	return names
-}
-
 // Options of a comparison.
 type Options struct {
 	Tolerance    float64  // share by which medians must differ at least
@@ -74,9 +42,13 @@ func (o *Options) validate() error {
 	if !(o.Tolerance >= 0 && o.Tolerance < 1) {
 		return fmt.Errorf("the tolerance is %v; it must be at least 0 and less than 1", o.Tolerance)
 	}
+	var names []string
+	for _, m := range result.Metrics() {
+		names = append(names, m.Name)
+	}
 	for _, name := range o.Metrics {
-		if !slices.Contains(metricNames(), name) {
-			return fmt.Errorf("there is no metric %q; there are %s", name, strings.Join(metricNames(), ", "))
+		if !slices.Contains(names, name) {
+			return fmt.Errorf("there is no metric %q; there are %s", name, strings.Join(names, ", "))
 		}
 	}
 	return nil
@@ -97,16 +69,10 @@ type Comparison struct {
 	Regressed bool     `json:"regressed"` // one row of what was measured is worse
 }
 
-// Kind and version of a comparison's JSON.
-const (
-	Kind    = "deputy.bench.comparison"
-	Version = 1
-)
-
 // Row is one figure of one subject on both sides.
 type Row struct {
 	Subject string       `json:"subject"`
-	Ceiling bool         `json:"ceiling,omitempty"` // says something about the machine, and is never a regression
+	Ceiling bool         `json:"ceiling,omitempty"` // describes the machine, and is never a regression
 	Metric  string       `json:"metric"`
 	Unit    string       `json:"unit"`
 	Base    result.Range `json:"base"`
@@ -116,14 +82,14 @@ type Row struct {
 }
 
 // ErrInvalid means that a run must not be compared.
-var ErrInvalid = errors.New("an invalid run says nothing about the server")
+var ErrInvalid = errors.New("an invalid run does not measure the server")
 
-// Compare holds new runs against those of the base.
+// Compare compares new runs with the base runs.
 func Compare(base, fresh []*result.Result, o Options) (*Comparison, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	c := &Comparison{Kind: Kind, Version: Version, Tolerance: o.Tolerance}
+	c := &Comparison{Kind: "deputy.bench.comparison", Version: 1, Tolerance: o.Tolerance}
 	before, err := c.side("base", base, o.AllowInvalid)
 	if err != nil {
 		return nil, err
@@ -133,7 +99,7 @@ func Compare(base, fresh []*result.Result, o Options) (*Comparison, error) {
 		return nil, err
 	}
 	if err := result.Comparable(before, after); err != nil {
-		return nil, fmt.Errorf("these are of different benchmarks: %w", err)
+		return nil, fmt.Errorf("these runs can't be compared: %w", err)
 	}
 	for _, difference := range result.Differences(before, after) {
 		c.warn("base and new differ in %s", difference)
@@ -143,8 +109,17 @@ func Compare(base, fresh []*result.Result, o Options) (*Comparison, error) {
 	if c.BaseRuns == 1 || c.NewRuns == 1 {
 		c.warn("one run on a side shows no range: noise beyond the tolerance looks like a change; take three or more of each")
 	}
-	for _, name := range result.Names(before, after) {
-		c.subject(name, before.Subject(name), after.Subject(name), o.Metrics)
+	for _, s := range before.WithTotal() {
+		if other := after.Subject(s.Name); other != nil {
+			c.subject(&s, other, o.Metrics, before.ChoseRate())
+		} else {
+			c.warn("%q is on the base side alone", s.Name)
+		}
+	}
+	for _, s := range after.WithTotal() {
+		if before.Subject(s.Name) == nil {
+			c.warn("%q is on the new side alone", s.Name)
+		}
 	}
 	if len(c.Rows) == 0 {
 		return nil, errors.New("no subject has such a figure on both sides")
@@ -157,9 +132,6 @@ func (c *Comparison) warn(format string, args ...any) {
 }
 
 func (c *Comparison) side(name string, runs []*result.Result, allowInvalid bool) (*result.Result, error) {
-	if len(runs) == 0 {
-		return nil, fmt.Errorf("the %s side has no run", name)
-	}
 	sum, err := result.Combine(runs...)
 	if err != nil {
 		return nil, fmt.Errorf("the %s side: %w", name, err)
@@ -174,32 +146,27 @@ func (c *Comparison) side(name string, runs []*result.Result, allowInvalid bool)
 	return sum, nil
 }
 
-func (c *Comparison) subject(name string, before, after *result.Subject, only []string) {
-	if before == nil || after == nil {
-		side := "new"
-		if after == nil {
-			side = "base"
-		}
-		c.warn("%q is on the %s side alone", name, side)
-		return
+func (c *Comparison) subject(before, after *result.Subject, only []string, choseRate bool) {
+	name, ceiling := before.Name, before.Role == result.RoleCeiling
+	// A faster server gets more load from a search. Its latency and cost at that load are no regression.
+	otherLoad := choseRate && math.Abs(after.Rate-before.Rate) > c.Tolerance*before.Rate
+	if otherLoad {
+		c.warn("%q ran at different rates, so its latency and cost are not compared", name)
 	}
-	ceiling := before.Role == result.RoleCeiling
-	for _, m := range Metrics() {
-		if len(only) > 0 && !slices.Contains(only, m.Name) {
-			continue
-		}
-		// Of a ceiling, only its rate says something: how fast the machine was.
-		if ceiling && m.Name != "rate" {
-			continue
-		}
+	for _, m := range result.Metrics() {
 		row := Row{
 			Subject: name, Ceiling: ceiling, Metric: m.Name, Unit: m.Unit,
-			Base: result.RangeIn(before.Figures(), m.of), New: result.RangeIn(after.Figures(), m.of),
+			Base: result.RangeIn(before.Figures(), m.Of), New: result.RangeIn(after.Figures(), m.Of),
 		}
-		if row.Base.Count == 0 || row.New.Count == 0 {
+		meaningful := m.Name == "rate" || !ceiling && (m.Name == "errors" || !otherLoad)
+		if !meaningful || row.Base.Count == 0 || row.New.Count == 0 || len(only) > 0 && !slices.Contains(only, m.Name) {
 			continue
 		}
-		row.Outcome = Judge(row.Base, row.New, m.Higher, c.Tolerance, m.Floor)
+		floor := 0.0
+		if m.Name == "errors" {
+			floor = errorFloor
+		}
+		row.Outcome = Judge(row.Base, row.New, m.Higher, c.Tolerance, floor)
 		if row.Base.Median != 0 {
 			row.Change = new(row.New.Median/row.Base.Median - 1)
 		}
@@ -213,8 +180,7 @@ func (c *Comparison) subject(name string, before, after *result.Subject, only []
 	}
 }
 
-// Judge says what became of a figure. It changed where the ranges have no value in common, and the medians differ by more
-// than the tolerance of the base's, and by more than the floor.
+// Judge reports a change if the ranges do not overlap and the medians differ by more than both tolerance and floor.
 func Judge(base, fresh result.Range, higherIsBetter bool, tolerance, floor float64) Outcome {
 	difference := fresh.Median - base.Median
 	overlap := fresh.Min <= base.Max && base.Min <= fresh.Max

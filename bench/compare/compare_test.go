@@ -115,7 +115,7 @@ func TestAnotherMachineIsWarnedOf(t *testing.T) {
 }
 
 func TestFewErrorsAmongNoneAreNoise(t *testing.T) {
-	none, few, many := result.RangeOf([]float64{0}), result.RangeOf([]float64{errorFloor / 2}), result.RangeOf([]float64{0.01})
+	none, few, many := rangeOf([]float64{0}), rangeOf([]float64{errorFloor / 2}), rangeOf([]float64{0.01})
 	require.Equal(t, Noise, Judge(none, few, false, 0.05, errorFloor))
 	require.Equal(t, Worse, Judge(none, many, false, 0.05, errorFloor))
 	require.Equal(t, Better, Judge(many, none, false, 0.05, errorFloor))
@@ -137,7 +137,7 @@ func opposite(o Outcome) Outcome {
 
 func TestJudgingIsFair(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, b := result.RangeOf(values(t, "base")), result.RangeOf(values(t, "new"))
+		a, b := rangeOf(values(t, "base")), rangeOf(values(t, "new"))
 		tolerance := rapid.Float64Range(0, 0.99).Draw(t, "tolerance")
 		higher := rapid.Bool().Draw(t, "higher")
 		judged := Judge(a, b, higher, tolerance, 0)
@@ -178,4 +178,42 @@ func TestAShiftedSideIsFoundAndItselfIsNot(t *testing.T) {
 			t.Fatalf("a side became worse than itself: %v", err)
 		}
 	})
+}
+
+func rangeOf(values []float64) result.Range {
+	return result.RangeIn(values, func(f *float64) *float64 { return f })
+}
+
+func openRun(l result.Load, p99 float64) []*result.Result {
+	r := run(l.Rate, p99, 24_000)
+	r.Load, r.Load.Model = l, result.Open
+	return []*result.Result{r}
+}
+
+func TestDifferentOfferedRatesAreNoRegression(t *testing.T) {
+	base := openRun(result.Load{Rate: 2000}, 900)
+	for want, l := range map[string]result.Load{
+		"at 2000/s and an open loop at 1000/s": {Rate: 1000},
+		"a ramp from 100/s":                    {From: 100, Rate: 2000},
+		"finds its rate":                       {Rate: 2000, Steps: []result.Step{{}}},
+	} {
+		_, err := Compare(base, openRun(l, 900), Options{})
+		require.ErrorContains(t, err, want)
+		_, err = Compare(base, append(base, openRun(l, 900)...), Options{})
+		require.ErrorContains(t, err, want, "within one side")
+	}
+	c, err := Compare(base, openRun(result.Load{Rate: 2000}, 1800), Options{})
+	require.NoError(t, err)
+	require.True(t, c.Regressed, "the same rate with a higher p99")
+}
+
+func TestSearchesAreComparedByTheRateThatTheyFound(t *testing.T) {
+	steps := []result.Step{{}}
+	slow, fast := openRun(result.Load{Rate: 1000, Steps: steps}, 900), openRun(result.Load{Rate: 2000, Steps: steps}, 1800)
+	c, err := Compare(slow, fast, Options{})
+	require.NoError(t, err)
+	require.Equal(t, map[string]Outcome{"mint errors": Noise, "mint rate": Better, "ceiling: sign rate": Noise}, outcomes(c))
+	c, err = Compare(fast, slow, Options{})
+	require.NoError(t, err)
+	require.True(t, c.Regressed)
 }

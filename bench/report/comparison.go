@@ -9,63 +9,20 @@ import (
 
 // Comparison writes a comparison for a terminal.
 func Comparison(w io.Writer, c *compare.Comparison) error {
-	p := &lines{w: w}
-	p.line("%s: base %s (%s) against new %s (%s), tolerance %s", c.Workload, c.Base, runs(c.BaseRuns), c.New, runs(c.NewRuns), Percent(c.Tolerance))
-	p.line("")
-	g := grid{Title: "Median (least–largest) of the runs", Head: []string{"Subject", "Figure", "Base", "New", "Change", ""}}
-	for i := range c.Rows {
-		row := &c.Rows[i]
-		spell := spelling(row.Unit)
-		change := none
-		if row.Change != nil {
-			change = fmt.Sprintf("%+.1f %%", 100**row.Change)
-		}
-		outcome := string(row.Outcome)
+	var d Document
+	d.Line("%s: base %s (runs: %d) against new %s (runs: %d), tolerance %s", c.Workload, c.Base, c.BaseRuns, c.New, c.NewRuns, Percent(c.Tolerance))
+	t := d.Table("Median (min–max) of the runs", 2, "Subject", "Figure", "Base", "New", "Change", "Outcome")
+	for _, row := range c.Rows {
+		change := optional(row.Change, func(f float64) string { return fmt.Sprintf("%+.1f %%", 100*f) })
+		outcome := choose(row.Outcome == compare.Worse, "WORSE", string(row.Outcome))
 		if row.Ceiling && row.Outcome != compare.Noise {
-			outcome += " (the machine)"
-		} else if row.Outcome == compare.Worse {
-			outcome = "WORSE"
+			outcome = string(row.Outcome) + " (the machine)"
 		}
-		g.row(row.Subject, figureName(row.Metric), spellRange(row.Base, spell), spellRange(row.New, spell), change, outcome)
+		t.Row(row.Subject, row.Metric, formatRange(row.Base, row.Unit), formatRange(row.New, row.Unit), change, outcome)
 	}
-	p.grid(&g)
-	p.line("")
 	for _, warning := range c.Warnings {
-		p.line("warning: %s", warning)
+		d.Line("warning: %s", warning)
 	}
-	p.line("%s", yesNo(c.Regressed, "REGRESSED: something that was measured became worse", "no regression"))
-	return p.err
-}
-
-func runs(n int) string {
-	if n == 1 {
-		return "1 run"
-	}
-	return fmt.Sprintf("%d runs", n)
-}
-
-func spelling(unit string) func(float64) string {
-	switch unit {
-	case "us":
-		return Latency
-	case "ratio":
-		return Ratio
-	case "share":
-		return Percent
-	case "per second":
-		return func(f float64) string { return Count(f) + "/s" }
-	}
-	return Count
-}
-
-func figureName(metric string) string {
-	switch metric {
-	case "share":
-		return "share of ceiling"
-	case "cpu":
-		return "server CPU per request"
-	case "allocs":
-		return "allocations per request"
-	}
-	return metric
+	d.Line("%s", choose(c.Regressed, "REGRESSED: a measured figure became worse", "no regression"))
+	return d.WriteText(w)
 }

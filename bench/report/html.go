@@ -1,137 +1,169 @@
 package report
 
 import (
-	_ "embed"
+	"embed"
 	"fmt"
 	"html/template"
 	"io"
-	"strconv"
+	"math"
+	"slices"
 
 	"github.com/deputy-id/deputy/bench/result"
 )
 
-//go:embed page.html
-var pageText string
+//go:embed page.html page.css
+var pageFiles embed.FS
 
-//go:embed page.css
-var pageStyle string
+// maxDrawn limits the points of a time series to about one per three pixels.
+const maxDrawn = 300
 
-// page is what the template is filled with.
 type page struct {
-	Title     string
-	About     string
-	Style     template.CSS
-	Valid     bool
-	Reasons   []string
-	SLO       string
-	SLOMet    bool
-	Command   string
-	Load      string
-	Tiles     []tile
-	Notes     []string
-	Sections  []section
-	Facts     []fact
-	Generated string
+	*result.Result
+	Title                  string
+	Top, Figures, BySecond Document
+	Charts                 []*chart
 }
 
-// tile is one of the figures at the top.
-type tile struct{ Name, Value, Beside string }
-
-// section is a picture with its table, or a table alone.
-type section struct {
-	Heading string
-	Words   string
-	Picture *picture
-	Grids   []grid
-	Folded  bool // the tables are long, and shown on demand
-	Named   bool // the heading says what the table is
-}
-
-// HTML writes a result as one page that needs nothing else: no script, no font, no picture from elsewhere.
+// HTML writes a result as one page without scripts or external resources.
 func HTML(w io.Writer, r *result.Result) error {
-	t, err := template.New("page").Funcs(template.FuncMap{"n": number, "text": func(g grid, column int) bool { return column < g.Texts }}).Parse(pageText)
+	t, err := template.New("page.html").Funcs(template.FuncMap{"count": Count, "percent": Percent, "latency": percentile}).ParseFS(pageFiles, "*")
 	if err != nil {
 		return fmt.Errorf("BUG: the page's template: %w", err)
 	}
-	sections, err := sectionsOf(r)
-	if err != nil {
+	p := &page{Result: r, Title: title(r), Top: append(alerts(r), introduction(r)...), Figures: figures(r)}
+	for i := range r.Subjects {
+		p.timeline(&r.Subjects[i])
+	}
+	if err := p.percentiles(); err != nil {
 		return err
 	}
-	p := page{
-		Title: title(r), About: capital(r.About), Style: template.CSS(pageStyle), Valid: r.Verdict.Valid, Reasons: r.Verdict.Reasons,
-		Command: CommandLine(r.Command), Load: capital(loadLine(r)) + ".", Tiles: tiles(r), Notes: r.Notes, Sections: sections,
-		Facts: facts(r), Generated: r.Started.UTC().Format("2 January 2006, 15:04 UTC"),
+	p.bars()
+	p.steps()
+	for _, c := range p.Charts {
+		c.X.fit()
+		c.Y.fit()
 	}
-	if r.SLO != nil {
-		p.SLO, p.SLOMet = sloLine(r), r.SLO.Met
-	}
-	return t.Execute(w, &p)
+	return t.Execute(w, p)
 }
 
-// tiles are of the first subject: the one that the run is about.
-func tiles(r *result.Result) []tile {
-	if len(r.Subjects) == 0 {
-		return nil
-	}
-	s := &r.Subjects[0]
-	rate := tile{"Completed", Count(s.Rate) + "/s", ""}
-	if r.Load.Model == result.Open && s.Seconds > 0 {
-		rate.Beside = "of " + Count(float64(s.Counts.Offered)/s.Seconds) + "/s offered"
-	}
-	list := []tile{rate}
-	if d := s.Latency; d != nil && d.Count > 0 {
-		list = append(list, tile{"p50", Latency(d.P50), ""}, tile{"p99", Latency(d.P99), ""}, tile{"p99.9", Latency(d.P999), "max " + Latency(d.Max)})
-	}
-	if s.Counts.Offered > 0 {
-		bad := s.Counts.Failed + s.Counts.Skipped
-		errors := tile{"Errors", Percent(float64(bad) / float64(s.Counts.Offered)), Count(float64(bad)) + " of " + Count(float64(s.Counts.Offered))}
-		if wrong := s.Wrong(); wrong > 0 {
-			errors.Beside = Count(float64(wrong)) + " wrong answers"
-		}
-		list = append(list, errors)
-	}
-	if len(s.Shares) > 0 {
-		list = append(list, tile{"Share", Ratio(s.Shares[0].Rounds.Median), "of " + s.Shares[0].Of})
-	}
-	return list
+// chart adds a chart. The page omits it if it stays empty.
+func (p *page) chart(title string, x, y axis) *chart {
+	c := &chart{Title: title, X: x, Y: y}
+	p.Charts = append(p.Charts, c)
+	return c
 }
 
-func sectionsOf(r *result.Result) ([]section, error) {
-	var list []section
-	for i := range r.Subjects {
-		s := &r.Subjects[i]
-		if p := timeline("time-"+strconv.Itoa(i), s, r); p != nil {
-			list = append(list, section{Heading: "Over time: " + s.Name, Picture: p, Grids: []grid{timelineGrid(s)}, Folded: true})
+// timeline draws rate and latency over time. In a long run, a point covers several seconds. It then shows their mean
+// rates and their worst latencies, so that no stall disappears.
+func (p *page) timeline(s *result.Subject) {
+	points := s.Series
+	if s.WarmUp != nil {
+		points = slices.Concat(s.WarmUp.Series, points)
+	}
+	rate := p.chart(s.Name+": requests per second; warm-up before 0 s", axis{Format: seconds}, axis{Format: Count})
+	latency := p.chart(s.Name+": latency over time", axis{Format: seconds}, latencyAxis())
+	table := p.BySecond.Table(s.Name+" over time: mean rates, worst latencies", 0, "From", "Errors/s", "Offered/s", "Completed/s", "p50", "p99", "Max")
+	width, next := 1.0, 0 // width is the seconds of one point; the last points keep that of the earlier ones
+	for group := range slices.Chunk(points, len(points)/maxDrawn+1) {
+		t := group[0].T
+		if next += len(group); next < len(points) && points[next].T > t {
+			width = (points[next].T - t) / float64(len(group))
+		}
+		var offered, completed, failed, p50, p99, worst float64
+		n := width * float64(len(group))
+		for _, g := range group {
+			offered, completed, failed = offered+float64(g.Offered), completed+float64(g.Completed), failed+float64(g.Errors)
+			p50, p99, worst = max(p50, g.P50), max(p99, g.P99), max(worst, g.Max)
+		}
+		rate.plot("offered", "grey dashed", t, offered/n)
+		rate.plot("completed", "s0", t, completed/n)
+		if failed > 0 {
+			rate.plot("errors", "bad dots", t, failed/n)
+		}
+		latency.plot("p50", "s0", t, p50)
+		latency.plot("p99", "s1", t, p99)
+		latency.plot("max", "s3 dashed", t, worst)
+		table.Row(seconds(t), failed/n, offered/n, completed/n, percentile(p50), percentile(p99), percentile(worst))
+	}
+	for i, f := range p.Faults {
+		for _, c := range []*chart{rate, latency} {
+			c.Events = append(c.Events, point{f.T, float64(16 + i%6*14), f.Node + " " + string(f.What)})
+			c.X.values = append(c.X.values, f.T)
 		}
 	}
-	if len(list) == 0 {
-		list = append(list, section{Heading: "Over time", Words: "This run kept no time series: its subjects took turns in short rounds."})
-	}
-	if g := faultGrid(r); len(g.Rows) > 0 {
-		list = append(list, section{Heading: g.Title, Grids: []grid{g}, Named: true})
-	}
-	curve, err := percentileCurve("curve", r)
-	if err != nil {
-		return nil, err
-	}
-	list = append(list, section{Heading: "Latency by percentile", Picture: curve, Grids: []grid{latencyGrid(r)}})
-	bars := section{Heading: "Ceilings", Picture: ceilingBars("bars", r)}
-	for _, g := range []grid{shareGrid(r), speedGrid(r)} {
-		if len(g.Rows) > 0 {
-			bars.Grids = append(bars.Grids, g)
-		}
-	}
-	if bars.Picture == nil {
-		bars.Heading = "Rates"
-	}
-	list = append(list, bars)
-	if p := stepPicture("steps", r); p != nil {
-		list = append(list, section{Heading: "Steps", Picture: p, Grids: []grid{stepGrid(r)}})
-	}
-	for _, g := range []grid{sloGrid(r), countGrid(r), errorGrid(r), nodeGrid(r), runGrid(r)} {
-		if len(g.Rows) > 0 {
-			list = append(list, section{Heading: g.Title, Grids: []grid{g}, Named: true})
-		}
-	}
-	return list, nil
 }
+
+// percentiles draws latency over the number of nines, as HdrHistogram's plots do. The gap between latency and service
+// time is the queueing that a closed loop would hide.
+func (p *page) percentiles() error {
+	percent := func(nines float64) float64 { return 100 - 100*math.Pow(10, -nines) }
+	c := p.chart("Latency by percentile", axis{Format: func(v float64) string { return fmt.Sprintf("%.12g %%", percent(v)) }}, latencyAxis())
+	for i, s := range p.Subjects {
+		for service, d := range []*result.Distribution{s.Latency, s.Service} {
+			h, err := d.Decode()
+			if err != nil {
+				return fmt.Errorf("latency of %q: %w", s.Name, err)
+			}
+			if h == nil || d.Count == 0 || service == 1 && p.Load.Model == result.Closed {
+				continue
+			}
+			name, class := s.Name+choose(service == 1, ", service time", ""), colour(i)+choose(service == 1, " dashed", "")
+			last := math.Log10(float64(d.Count))
+			for nines := 0.05; nines < last; nines += 0.05 {
+				c.plot(name, class, nines, float64(h.ValueAtPercentile(percent(nines)))/1e3)
+			}
+			c.plot(name, class, last, d.Max)
+		}
+	}
+	p.limits(func(o result.Objective, at float64) {
+		c.plot(o.Text+": "+Met(o.Met), choose(o.Met, "good dots", "bad dots"), -math.Log10(1-at/100), o.Limit)
+	})
+	return nil
+}
+
+// limits calls draw for each objective that limits a percentile.
+func (p *page) limits(draw func(o result.Objective, percent float64)) {
+	if p.SLO == nil {
+		return
+	}
+	for _, o := range p.SLO.Objectives {
+		var percent float64
+		if _, err := fmt.Sscanf(o.Text, "p%f", &percent); err == nil && percent > 0 && percent < 100 {
+			draw(o, percent)
+		}
+	}
+}
+
+func (p *page) bars() {
+	if len(p.Subjects) < 2 {
+		return
+	}
+	c := p.chart("Rates and ceilings, requests per second", axis{Format: Count}, axis{})
+	for i, s := range p.Subjects {
+		label := c.plot(s.Name, colour(i)+" bar", 0, float64(-i))
+		c.plot(s.Name, "", s.Rate, label.Y)
+		label.Text = s.Name + ": " + Count(s.Rate) + "/s"
+		for _, share := range s.Shares {
+			label.Text += ", " + Percent(share.Rounds.Median) + " of " + share.Of
+			if ceiling := p.Subject(share.Of); ceiling != nil && share.Target != nil {
+				c.plot("target", "dots", *share.Target*ceiling.Rate, label.Y)
+			}
+		}
+		c.Labels = append(c.Labels, label)
+	}
+}
+
+func (p *page) steps() {
+	c := p.chart("p99 by offered requests per second", axis{Format: Count}, latencyAxis())
+	for _, s := range p.Load.Steps {
+		c.plot(Met(s.Met && s.Valid), choose(s.Met && s.Valid, "good dots", "bad dots"), s.Rate, s.Latency.P99)
+		p.limits(func(o result.Objective, at float64) {
+			if at == 99 {
+				c.plot(o.Text, "grey", s.Rate, o.Limit)
+			}
+		})
+	}
+}
+
+// colour returns one of the six colour classes of page.css.
+func colour(i int) string { return fmt.Sprint("s", i%6) }

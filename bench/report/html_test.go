@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -121,31 +122,6 @@ func TestAPageNeedsNothingElse(t *testing.T) {
 	}
 }
 
-func TestEveryPictureHasATitleADescriptionAndATable(t *testing.T) {
-	_, page := pageOf(t, search(t))
-	ids := map[string]bool{}
-	for _, e := range page.all(func(e *element) bool { return e.attrs["id"] != "" }) {
-		require.False(t, ids[e.attrs["id"]], "id %s is there twice", e.attrs["id"])
-		ids[e.attrs["id"]] = true
-	}
-	pictures := 0
-	for _, section := range page.named("section") {
-		for _, svg := range section.named("svg") {
-			pictures++
-			require.Equal(t, "img", svg.attrs["role"])
-			for id := range strings.FieldsSeq(svg.attrs["aria-labelledby"]) {
-				require.True(t, ids[id], id)
-			}
-			require.Equal(t, "title", svg.children[0].name)
-			require.NotEmpty(t, svg.children[0].text)
-			require.Equal(t, "desc", svg.children[1].name)
-			require.NotEmpty(t, svg.children[1].text)
-			require.NotEmpty(t, section.named("table"), "beside %s", svg.children[0].text)
-		}
-	}
-	require.Equal(t, 4, pictures, "over time, percentiles, ceilings, steps")
-}
-
 func TestHostileTextsAreShownAndNotObeyed(t *testing.T) {
 	const hostile = `</title></svg><script>alert(1)</script>" onload="x' {{.}} <!-- &amp; ]]>`
 	r := failover(t)
@@ -183,37 +159,30 @@ func TestHostileTextsAreShownAndNotObeyed(t *testing.T) {
 
 var pathPoint = regexp.MustCompile(`[ML](-?[0-9.]+) (-?[0-9.]+)`)
 
-func points(t *testing.T, path *element) []point {
-	t.Helper()
-	var list []point
-	for _, m := range pathPoint.FindAllStringSubmatch(path.attrs["d"], -1) {
-		x, err := strconv.ParseFloat(m[1], 64)
-		require.NoError(t, err)
-		y, err := strconv.ParseFloat(m[2], 64)
-		require.NoError(t, err)
-		list = append(list, point{x, y})
+// scaleOf converts coordinates to values by the chart's own tick labels.
+func scaleOf(t *testing.T, svg *element, axis string, read func(string) float64) func(float64) float64 {
+	ticks := svg.classed("text", axis)
+	if len(ticks) == 0 {
+		return func(float64) float64 { return 0 }
 	}
+	a, b := ticks[0], ticks[len(ticks)-1]
+	return func(at float64) float64 {
+		return read(a.text) + (at-a.number(t, axis))/(b.number(t, axis)-a.number(t, axis))*(read(b.text)-read(a.text))
+	}
+}
+
+// drawn reads the values of a series off a chart.
+func drawn(t *testing.T, svg *element, class string, readX, readY func(string) float64) (list []point) {
+	x, y := scaleOf(t, svg, "x", readX), scaleOf(t, svg, "y", readY)
+	for _, m := range pathPoint.FindAllStringSubmatch(svg.classed("path", class)[0].attrs["d"], -1) {
+		list = append(list, point{X: x(readCount(m[1])), Y: y(readCount(m[2]))})
+	}
+	require.NotEmpty(t, list)
 	return list
 }
 
-// ruler reads the values off a picture by its own labelled lines, as somebody with a ruler would.
-func ruler(t *testing.T, svg *element, spell func(string) float64, from, to float64) func(y float64) float64 {
-	t.Helper()
-	var at, value []float64
-	for _, tick := range svg.classed("text", "tick end") {
-		if y := tick.number(t, "y") - 4; y >= from-1 && y <= to+1 {
-			if v := spell(tick.text); !math.IsNaN(v) {
-				at, value = append(at, y), append(value, v)
-			}
-		}
-	}
-	require.GreaterOrEqual(t, len(at), 2)
-	last := len(at) - 1
-	return func(y float64) float64 { return value[0] + (y-at[0])/(at[last]-at[0])*(value[last]-value[0]) }
-}
-
 func readCount(s string) float64 {
-	f, err := strconv.ParseFloat(strings.ReplaceAll(s, ",", ""), 64)
+	f, err := strconv.ParseFloat(strings.ReplaceAll(strings.Fields(s)[0], ",", ""), 64)
 	if err != nil {
 		return math.NaN()
 	}
@@ -236,119 +205,101 @@ func logOfLatency(s string) float64 {
 func TestWhatIsDrawnOverTimeIsWhatWasMeasured(t *testing.T) {
 	r := failover(t)
 	_, page := pageOf(t, r)
-	svg := page.named("svg")[0]
-	list := buckets(&r.Subjects[0])
-	require.Len(t, list, 65, "five seconds of warm-up and sixty of measuring")
-
-	completed := points(t, svg.classed("path", "curve s0")[0])
-	require.Len(t, completed, len(list))
-	rate := ruler(t, svg, readCount, topMargin, topMargin+rateHeight)
-	for i, b := range list {
-		require.InDelta(t, b.completed, rate(completed[i].y), 25, "second %v", b.t)
-	}
-	delayTop := float64(topMargin + rateHeight + panelGap)
-	delay := ruler(t, svg, logOfLatency, delayTop, delayTop+delayHeight)
-	for class, of := range map[string]func(bucket) float64{
-		"curve s0 p50": func(b bucket) float64 { return b.p50 },
-		"curve s1 p99": func(b bucket) float64 { return b.p99 },
-		"curve s3 max": func(b bucket) float64 { return b.max },
-	} {
-		drawn := points(t, svg.classed("path", class)[0])
-		require.Len(t, drawn, len(list), class)
-		for i, b := range list {
-			require.InEpsilon(t, of(b), math.Pow(10, delay(drawn[i].y)), 0.02, "%s at %v", class, b.t)
+	rate, latency := page.named("svg")[0], page.named("svg")[1]
+	completed := drawn(t, rate, "s0", readCount, readCount)
+	for i, p := range append(r.Subjects[0].WarmUp.Series, r.Subjects[0].Series...) {
+		require.InDelta(t, p.T, completed[i].X, 0.05)
+		require.InDelta(t, p.Completed, completed[i].Y, 5)
+		for class, want := range map[string]float64{"s0": p.P50, "s1": p.P99, "s3 dashed": p.Max} {
+			require.InDelta(t, math.Log10(want), drawn(t, latency, class, readCount, logOfLatency)[i].Y, 0.01)
 		}
 	}
-	require.Len(t, svg.classed("rect", "errors"), 2, "two seconds had errors")
-
-	// Faults stand at their second, on the axis that the curves have.
-	perSecond := (completed[len(completed)-1].x - completed[0].x) / (list[len(list)-1].t - list[0].t)
-	zero := completed[0].x - (list[0].t+0.5)*perSecond
-	for i, class := range []string{"mark gone", "mark leader", "mark back", "mark stalled"} {
-		marks := svg.classed("circle", class)
-		require.Len(t, marks, 1, class)
-		require.InDelta(t, r.Faults[i].T, (marks[0].number(t, "cx")-zero)/perSecond, 0.05, class)
+	require.Len(t, drawn(t, rate, "bad dots", readCount, readCount), 2, "two seconds had errors")
+	for i, f := range r.Faults {
+		event := rate.classed("text", "event")[i]
+		require.Contains(t, event.text, f.What)
+		require.InDelta(t, f.T, scaleOf(t, rate, "x", readCount)(event.number(t, "x")), 0.05)
 	}
-	away := svg.classed("rect", "away gone")
-	require.Len(t, away, 1)
-	require.InDelta(t, 13, away[0].number(t, "width")/perSecond, 0.05, "killed at 20, started at 33")
+}
+
+func TestPointsOfSeveralSecondsAreDrawnPerSecond(t *testing.T) {
+	r := failover(t)
+	r.Subjects[0].WarmUp, r.Subjects[0].Series = nil, []result.Point{{T: 0, Completed: 300}, {T: 3, Completed: 300}}
+	_, page := pageOf(t, r)
+	for _, p := range drawn(t, page.named("svg")[0], "s0", readCount, readCount) {
+		require.InDelta(t, 100, p.Y, 1)
+	}
 }
 
 func TestThePercentileCurveIsThatOfTheHistogram(t *testing.T) {
 	r := failover(t)
 	_, page := pageOf(t, r)
-	svg := page.named("svg")[1]
-	drawn := points(t, svg.classed("path", "curve s0")[0])
-	want, err := r.Subjects[0].Latency.Curve()
-	require.NoError(t, err)
-	require.Len(t, drawn, len(want))
-	delay := ruler(t, svg, logOfLatency, topMargin, topMargin+curveHeight)
-	for i, p := range want {
-		require.InEpsilon(t, p.Micros, math.Pow(10, delay(drawn[i].y)), 0.02, "%v %%", p.Percent)
+	svg, d := page.named("svg")[2], r.Subjects[0].Latency
+	nines := func(s string) float64 { return -math.Log10(1 - readCount(s)/100) }
+	curve := drawn(t, svg, "s0", nines, logOfLatency)
+	for at, want := range map[float64]float64{1: d.P90, 2: d.P99, 3: d.P999, math.Log10(float64(d.Count)): d.Max} {
+		i := slices.IndexFunc(curve, func(p point) bool { return math.Abs(p.X-at) < 0.01 })
+		require.InDelta(t, math.Log10(want), curve[i].Y, 0.02)
 	}
-	nine := map[float64]float64{}
-	for _, tick := range svg.classed("text", "tick middle") {
-		percent, err := strconv.ParseFloat(strings.TrimSuffix(tick.text, " %"), 64)
-		require.NoError(t, err)
-		nine[percent] = tick.number(t, "x")
-	}
-	require.InDelta(t, nine[99]-nine[90], nine[99.9]-nine[99], 0.2, "each nine is as wide as the one before")
-	require.Len(t, svg.classed("line", "limit met"), 1, "the service level's limit at p99")
+	limit := drawn(t, svg, "good dots", nines, logOfLatency)[0]
+	require.InDeltaSlice(t, []float64{2, math.Log10(2000)}, []float64{limit.X, limit.Y}, 0.01)
 }
 
-func TestBarsAreAsLongAsTheirRates(t *testing.T) {
-	r := failover(t)
-	_, page := pageOf(t, r)
-	svg := page.named("svg")[2]
-	bars := svg.all(func(e *element) bool { return strings.HasPrefix(e.attrs["class"], "bar ") && e.name == "rect" })
-	require.Len(t, bars, len(r.Subjects))
-	scale := bars[1].number(t, "width") / r.Subjects[1].Rate
-	for i := range r.Subjects {
-		require.InDelta(t, r.Subjects[i].Rate*scale, bars[i].number(t, "width"), 0.2)
-	}
-	target := svg.classed("line", "target")
-	require.Len(t, target, 1)
-	require.InDelta(t, 0.85*5790*scale, target[0].number(t, "x1")-barLeft, 0.2)
-	require.Contains(t, svg.classed("text", "value")[0].text, "86.2 % of handler + sign")
-}
-
-func TestAnInvalidRunSaysSoFirstAndLast(t *testing.T) {
+func TestBarsAndStepsShowTheirRates(t *testing.T) {
 	r := search(t)
-	text, page := pageOf(t, r)
-	require.Len(t, page.classed("div", "banner"), 2)
-	require.True(t, strings.HasPrefix(page.named("title")[0].text, "INVALID"))
-	require.Less(t, strings.Index(text, `class="banner"`), strings.Index(text, "<svg"))
-	require.Greater(t, strings.LastIndex(text, `class="banner"`), strings.LastIndex(text, "<table"))
-	for _, write := range []func(io.Writer, *result.Result) error{Table} {
-		var out bytes.Buffer
-		require.NoError(t, write(&out, r))
-		require.True(t, strings.HasPrefix(out.String(), "INVALID: the generator"))
-		lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-		require.True(t, strings.HasPrefix(lines[len(lines)-1], "INVALID: the generator"))
+	_, page := pageOf(t, r)
+	bars, steps := page.named("svg")[3], page.named("svg")[4]
+	for i, s := range r.Subjects {
+		require.InDelta(t, s.Rate, drawn(t, bars, colour(i)+" bar", readCount, nil)[1].X, 5)
 	}
-	var md bytes.Buffer
-	require.NoError(t, Markdown(&md, 3, r))
-	require.Equal(t, 2, strings.Count(md.String(), "**INVALID: the generator"))
-	valid := failover(t)
-	_, page = pageOf(t, valid)
-	require.Empty(t, page.classed("div", "banner"))
+	require.InDelta(t, 0.85*5790, drawn(t, bars, "dots", readCount, nil)[0].X, 5, "the target")
+	require.Len(t, drawn(t, steps, "good dots", readCount, logOfLatency), 4)
+	require.InDelta(t, 16000, drawn(t, steps, "bad dots", readCount, logOfLatency)[0].X, 5)
+}
+
+func allFormats(t *testing.T, r *result.Result) []string {
+	var table, md strings.Builder
+	require.NoError(t, errors.Join(Table(&table, r), Markdown(&md, 3, r)))
+	page, _ := pageOf(t, r)
+	return []string{table.String(), md.String(), page}
+}
+
+func TestFailuresComeBeforeAllFigures(t *testing.T) {
+	r := search(t)
+	r.Interrupted, r.SLO.Met = true, false
+	for _, text := range allFormats(t, r) {
+		top, _, _ := strings.Cut(text, Count(r.Subjects[0].Rate))
+		for _, want := range []string{"FAILURES: mint: 0.064 % of 300,000", "http 503", "INVALID: the generator", "MISSED", "INTERRUPTED"} {
+			require.Contains(t, top, want)
+		}
+		require.Contains(t, text[strings.LastIndex(text, "Started"):], "INVALID: the generator", "and again at the end")
+	}
+	r = failover(t)
+	r.Subjects = r.Subjects[1:]
+	for _, text := range allFormats(t, r) {
+		require.NotRegexp(t, "FAILURES|INVALID|MISSED|INTERRUPTED", text)
+	}
+}
+
+func TestTotalsNodesAndIdleCostAreShown(t *testing.T) {
+	r := failover(t)
+	r.Total = &result.Subject{Name: "total", Role: result.RoleMeasured, CPUPer: new(77.7)}
+	r.ByNode = []result.Subject{{Name: "node-7", Latency: &result.Distribution{Count: 1, P99: 66_600}}}
+	r.Nodes[0].IdleCPU, r.SLO.Objectives[0].Failed = new(0.013), true
+	for _, text := range allFormats(t, r) {
+		for _, want := range []string{"total.*77.7 µs", "node-7.*66.6 ms", "node-1.*0.013", "2ms.*failed requests"} {
+			require.Regexp(t, want, text)
+		}
+	}
 }
 
 func TestHowARunWasScheduledIsSaidWhereItIsNotAsUsual(t *testing.T) {
-	spell := func(scheduling string) string {
-		r := search(t)
-		r.Environment.Scheduling = scheduling
-		var table, md bytes.Buffer
-		require.NoError(t, errors.Join(Table(&table, r), Markdown(&md, 3, r)))
-		page, _ := pageOf(t, r)
-		for _, text := range []string{table.String(), md.String(), page} {
-			require.Equal(t, scheduling == "rr 1", strings.Contains(text, "scheduled as rr 1"))
-			require.Equal(t, scheduling == "rr 1", strings.Contains(text, "rr 1, as chrt(1) has it"))
+	r := search(t)
+	for _, r.Environment.Scheduling = range []string{"", result.OrdinaryScheduling, "rr 1"} {
+		for _, text := range allFormats(t, r) {
+			require.Equal(t, r.Environment.Scheduling == "rr 1", strings.Contains(text, "scheduled as "+r.Environment.Scheduling))
 		}
-		return table.String()
 	}
-	require.Equal(t, spell(""), spell(result.OrdinaryScheduling))
-	spell("rr 1")
 }
 
 // The longest stall of a day-long run must not vanish because seconds are put together.
@@ -363,18 +314,9 @@ func TestPuttingSecondsTogetherHidesNoStall(t *testing.T) {
 		}
 		s.Series = append(s.Series, p)
 	}
-	list := buckets(s)
-	require.LessOrEqual(t, len(list), maxDrawn)
-	worst, completed := 0.0, 0.0
-	for _, b := range list {
-		worst = max(worst, b.max)
-		completed += b.completed * b.seconds
-	}
-	require.Equal(t, 900_000.0, worst)
-	require.InDelta(t, 24*3600*100-60, completed, 1)
 	text, _ := pageOf(t, r)
 	require.Less(t, len(text), 400_000)
-	require.Contains(t, text, "put together")
+	require.Contains(t, text, "<td>700 ms</td><td>900 ms</td>")
 }
 
 // Nothing that a result may hold, however little, makes a page that is not well-formed or that draws to nowhere.

@@ -6,135 +6,93 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
 )
 
 const (
-	// redrawEvery is how often a line on a terminal changes: often enough to seem alive, seldom enough to be read.
-	redrawEvery = 200 * time.Millisecond
-	// repeatEvery is how often a plain line is written where nothing can be redrawn, such as in a log of a pipeline.
-	repeatEvery = 5 * time.Second
-	// clearLine goes back to the start of the line and empties it.
-	clearLine = "\r\x1b[K"
+	redrawEvery = 200 * time.Millisecond // on a terminal
+	repeatEvery = 5 * time.Second        // elsewhere, such as in the log of a pipeline
+	clearLine   = "\r\x1b[K"
 )
 
-// Tick is how a run stands. What is zero is not shown.
+// Tick is the state of a run. Zero fields are not shown.
 type Tick struct {
-	Phase     string        // such as "warm-up", "measuring" or "step 3"
-	Subject   string        // under load
-	Elapsed   time.Duration // of the phase
-	Total     time.Duration // of the phase
-	Offered   float64       // due a second
-	Rate      float64       // completed a second, lately
-	P50       time.Duration // lately
-	P99       time.Duration // lately
-	Errors    int64         // so far
-	Late      int64         // so far
-	Skipped   int64         // so far
-	Generator float64       // share of the generator's CPUs, lately
+	Phase                 string // such as "warm-up" or "step 3"
+	Subject               string
+	Elapsed, Total        time.Duration // of the phase
+	Offered, Rate         float64       // requests due and completed per second, recently
+	P50, P99              time.Duration // recently
+	Errors, Late, Skipped int64         // so far
+	Generator             float64       // share of the generator's CPUs, recently
 }
 
+// line puts failures first, because a narrow terminal cuts off the end.
 func (t *Tick) line() string {
-	var parts []string
-	add := func(format string, args ...any) { parts = append(parts, fmt.Sprintf(format, args...)) }
-	add("%s", strings.TrimSpace(t.Phase+" "+t.Subject))
-	if t.Total > 0 {
-		add("%.0f/%.0f s", t.Elapsed.Seconds(), t.Total.Seconds())
+	line := strings.TrimSpace(t.Phase + " " + t.Subject)
+	add := func(shown bool, format string, args ...any) {
+		line += choose(shown, " · "+fmt.Sprintf(format, args...), "")
 	}
-	switch {
-	case t.Offered > 0:
-		add("%s of %s/s", Count(t.Rate), Count(t.Offered))
-	case t.Rate > 0:
-		add("%s/s", Count(t.Rate))
-	}
-	if t.P99 > 0 {
-		add("p50 %s p99 %s", Latency(float64(t.P50.Nanoseconds())/1e3), Latency(float64(t.P99.Nanoseconds())/1e3))
-	}
-	for _, n := range []struct {
-		what string
-		n    int64
-	}{{"errors", t.Errors}, {"late", t.Late}, {"skipped", t.Skipped}} {
-		if n.n > 0 {
-			add("%s %s", Count(float64(n.n)), n.what)
-		}
-	}
-	if t.Generator > 0 {
-		add("generator %s", Percent(t.Generator))
-	}
-	return strings.Join(parts, " · ")
+	add(t.Errors > 0, "%d errors", t.Errors)
+	add(t.Skipped > 0, "%d skipped", t.Skipped)
+	add(t.Late > 0, "%d late", t.Late)
+	add(t.Total > 0, "%.0f/%.0f s", t.Elapsed.Seconds(), t.Total.Seconds())
+	add(t.Rate+t.Offered > 0, "%s%s/s", Count(t.Rate), choose(t.Offered > 0, " of "+Count(t.Offered), ""))
+	add(t.P99 > 0, "p50 %s p99 %s", Latency(t.P50.Seconds()*1e6), Latency(t.P99.Seconds()*1e6))
+	add(t.Generator > 0, "generator %.0f %%", 100*t.Generator)
+	return plain(line)
 }
 
-// Progress shows how a run stands while it runs: one line that is redrawn on a terminal, and elsewhere a line every
-// five seconds. A nil Progress shows nothing. It is also the writer for whatever else goes to the same place, so that
-// messages and the line don't run into each other. It may be used by several goroutines.
+// Progress redraws one line on a terminal, and prints a line every five seconds elsewhere. It ignores its own write
+// errors, because they must not end a run. A nil Progress shows nothing. It is safe for concurrent use.
 type Progress struct {
-	lock     sync.Mutex
-	w        io.Writer
-	width    int // columns of the terminal; 0 where there is none
-	now      func() time.Time
-	last     time.Time // drawn
-	line     string    // on the screen; "" where there is none
-	lastKind string    // phase and subject of the last line
+	lock  sync.Mutex
+	w     io.Writer
+	width int
+	now   func() time.Time
+	drawn time.Time
+	last  Tick
+	line  string // on the screen
 }
 
-// NewProgress makes one that writes to w, which is a terminal of so many columns, or none if width is 0.
+// NewProgress returns a Progress for a terminal with the given width. Width 0 means that w is not a terminal.
 func NewProgress(w io.Writer, width int, now func() time.Time) *Progress {
 	return &Progress{w: w, width: width, now: now}
 }
 
-// Show draws the tick, unless the last one was drawn just now. On a terminal a new phase or subject is always drawn.
+// Show draws the tick, unless it follows the last one too soon. A terminal shows a new phase or subject at once.
 func (p *Progress) Show(t Tick) {
 	if p == nil {
 		return
 	}
 	p.lock.Lock()
 	defer p.lock.Unlock()
-	now, kind, every := p.now(), t.Phase+"\x00"+t.Subject, repeatEvery
-	if p.width > 0 {
-		every = redrawEvery
-	}
-	fresh := p.last.IsZero() || p.width > 0 && kind != p.lastKind
-	if !fresh && now.Sub(p.last) < every {
+	switch since := p.now().Sub(p.drawn); {
+	case p.width == 0 && since >= repeatEvery:
+		fmt.Fprintln(p.w, t.line())
+	case p.width > 0 && (since >= redrawEvery || t.Phase != p.last.Phase || t.Subject != p.last.Subject):
+		p.line = fmt.Sprintf("%.*s", p.width-1, t.line()) // some terminals wrap in the last column
+		fmt.Fprint(p.w, clearLine+p.line)
+	default:
 		return
 	}
-	p.last, p.lastKind = now, kind
-	line := plain(t.line())
-	if p.width == 0 {
-		p.write(line + "\n")
-		return
-	}
-	p.line = fit(line, p.width-1) // in the last column some terminals wrap
-	p.write(clearLine + p.line)
+	p.drawn, p.last = p.now(), t
 }
 
-// Event writes a line that stays, such as that a node was killed.
+// Event writes a line that stays on the screen.
 func (p *Progress) Event(format string, args ...any) {
-	if p != nil {
-		_, _ = p.Write([]byte(plain(fmt.Sprintf(format, args...)) + "\n"))
-	}
+	fmt.Fprintln(p, plain(fmt.Sprintf(format, args...)))
 }
 
 // Write writes whole lines above the progress line.
 func (p *Progress) Write(text []byte) (int, error) {
-	if p == nil {
-		return len(text), nil
+	if p != nil {
+		p.lock.Lock()
+		defer p.lock.Unlock()
+		fmt.Fprint(p.w, choose(p.line == "", "", clearLine)+string(text)+p.line)
 	}
-	p.lock.Lock()
-	defer p.lock.Unlock()
-	if p.line == "" {
-		return p.w.Write(text)
-	}
-	if _, err := io.WriteString(p.w, clearLine); err != nil {
-		return 0, err
-	}
-	n, err := p.w.Write(text)
-	if err == nil {
-		_, err = io.WriteString(p.w, p.line)
-	}
-	return n, err
+	return len(text), nil
 }
 
-// Or is the writer for whatever goes to the same place as the progress: itself, or w where there is none.
+// Or returns the writer for other messages: p itself, or w if p is nil.
 func (p *Progress) Or(w io.Writer) io.Writer {
 	if p == nil {
 		return w
@@ -144,27 +102,10 @@ func (p *Progress) Or(w io.Writer) io.Writer {
 
 // Done removes the line.
 func (p *Progress) Done() {
-	if p == nil {
-		return
-	}
-	p.lock.Lock()
-	defer p.lock.Unlock()
-	if p.line != "" {
+	if p != nil {
+		p.lock.Lock()
+		defer p.lock.Unlock()
+		fmt.Fprint(p.w, choose(p.line == "", "", clearLine))
 		p.line = ""
-		p.write(clearLine)
 	}
-}
-
-// write drops the error: a run doesn't end because nobody watches it any more.
-func (p *Progress) write(text string) { _, _ = io.WriteString(p.w, text) }
-
-// fit cuts a line to so many columns, and shows that it did.
-func fit(line string, columns int) string {
-	if utf8.RuneCountInString(line) <= columns {
-		return line
-	}
-	if columns < 1 {
-		return ""
-	}
-	return string([]rune(line)[:columns-1]) + "…"
 }

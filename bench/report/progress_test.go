@@ -47,7 +47,7 @@ func TestATerminalHasOneLineThatIsRedrawn(t *testing.T) {
 	p.Show(underWay)
 	require.Equal(t, 7, strings.Count(out.String(), clearLine), "a new subject is drawn at once")
 	require.NotContains(t, out.String(), "\n")
-	require.Contains(t, out.String(), "measuring mint · 3/10 s · 4,990 of 5,000/s · p50 400 µs p99 1.3 ms · 2 errors · 1 skipped · generator 31 %")
+	require.Contains(t, out.String(), "measuring mint · 2 errors · 1 skipped · 3/10 s · 4,990 of 5,000/s · p50 400 µs p99 1.3 ms · generator 31 %")
 	p.Done()
 	require.True(t, strings.HasSuffix(out.String(), clearLine))
 }
@@ -71,7 +71,7 @@ func TestAPipelineHasALineEveryFiveSeconds(t *testing.T) {
 
 func TestMessagesAndTheLineDoNotRunIntoEachOther(t *testing.T) {
 	var out strings.Builder
-	p := NewProgress(&out, 200, (&manualClock{}).now)
+	p := NewProgress(&out, 200, time.Now)
 	p.Show(underWay)
 	p.Event("node-2 %s", "killed")
 	line := underWay.line()
@@ -81,14 +81,14 @@ func TestMessagesAndTheLineDoNotRunIntoEachOther(t *testing.T) {
 func TestTheLineNeverWraps(t *testing.T) {
 	for width := 1; width < 120; width++ {
 		var out strings.Builder
-		NewProgress(&out, width, (&manualClock{}).now).Show(underWay)
+		NewProgress(&out, width, time.Now).Show(underWay)
 		require.Less(t, utf8.RuneCountInString(strings.TrimPrefix(out.String(), clearLine)), width)
 	}
 }
 
 func TestWhatAServerSaysCanNotMoveTheCursor(t *testing.T) {
 	var out strings.Builder
-	p := NewProgress(&out, 0, (&manualClock{}).now)
+	p := NewProgress(&out, 0, time.Now)
 	p.Event("%s", "node\x1b[2J\rok\n")
 	require.Equal(t, "node\uFFFD[2J\uFFFDok\uFFFD\n", out.String())
 }
@@ -134,5 +134,5 @@ func TestFiguresAreSpelledWithThreeDigits(t *testing.T) {
 }
 
 func TestACommandLineReadsBackInAShell(t *testing.T) {
-	require.Equal(t, `deputy bench mint --slo 'p99<2ms' 'it'\''s' ''`, CommandLine([]string{"deputy", "bench", "mint", "--slo", "p99<2ms", "it's", ""}))
+	require.Equal(t, `deputy bench mint --slo 'p99<2ms' 'it'\''s' ''`, join([]string{"deputy", "bench", "mint", "--slo", "p99<2ms", "it's", ""}, shellQuote, " "))
 }

@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,7 +14,7 @@ const (
 	maxFaults   = 100_000
 )
 
-// Check finds what no run can have found, so that nothing is drawn from a file that contradicts itself.
+// Check returns an error if the result contradicts itself or exceeds the bounds.
 func (r *Result) Check() error {
 	if len(r.Subjects) == 0 {
 		return errors.New("it has no subject")
@@ -28,10 +29,9 @@ func (r *Result) Check() error {
 		return errors.New("it is invalid without a reason")
 	}
 	names := make(map[string]bool)
-	for i := range r.Subjects {
-		s := &r.Subjects[i]
+	for i, s := range r.WithTotal() {
 		if s.Name == "" || names[s.Name] {
-			return fmt.Errorf("subject %d has no name of its own: %q", i+1, s.Name)
+			return fmt.Errorf("subject %d has an empty or repeated name: %q", i+1, s.Name)
 		}
 		names[s.Name] = true
 		if err := s.check(); err != nil {
@@ -43,85 +43,25 @@ func (r *Result) Check() error {
 
 func (s *Subject) check() error {
 	c := s.Counts
-	for _, n := range []int64{c.Offered, c.Sent, c.Completed, c.Failed, c.Late, c.Skipped} {
-		if n < 0 {
-			return errors.New("a count is negative")
-		}
+	least, failed := min(c.Offered, c.Sent, c.Completed, c.Failed, c.Late, c.Skipped), int64(0)
+	for _, n := range s.Errors {
+		least, failed = min(least, n), failed+n
 	}
-	if c.Offered != c.Sent+c.Skipped {
+	switch {
+	case least < 0 || s.Rate < 0 || s.Seconds < 0:
+		return errors.New("a count, its rate or its time is negative")
+	case c.Offered != c.Sent+c.Skipped:
 		return fmt.Errorf("%d requests were offered, but %d sent and %d skipped", c.Offered, c.Sent, c.Skipped)
-	}
-	if c.Sent != c.Completed+c.Failed {
+	case c.Sent != c.Completed+c.Failed:
 		return fmt.Errorf("%d requests were sent, but %d completed and %d failed", c.Sent, c.Completed, c.Failed)
-	}
-	if c.Late > c.Sent {
+	case c.Late > c.Sent:
 		return fmt.Errorf("%d requests were late, but %d sent", c.Late, c.Sent)
-	}
-	var errorCount int64
-	for kind, n := range s.Errors {
-		if n < 0 {
-			return fmt.Errorf("error %q was counted %d times", kind, n)
-		}
-		errorCount += n
-	}
-	if errorCount != c.Failed {
-		return fmt.Errorf("%d requests failed, but its errors add up to %d", c.Failed, errorCount)
-	}
-	if s.Rate < 0 || s.Seconds < 0 {
-		return errors.New("its rate or its time is negative")
-	}
-	if len(s.Series) > maxPoints {
+	case failed != c.Failed:
+		return fmt.Errorf("%d requests failed, but its errors add up to %d", c.Failed, failed)
+	case len(s.Series) > maxPoints:
 		return fmt.Errorf("its series has %d points; at most %d are read", len(s.Series), maxPoints)
-	}
-	if !slices.IsSortedFunc(s.Series, func(a, b Point) int {
-		if a.T < b.T {
-			return -1
-		}
-		return 1
-	}) {
+	case !slices.IsSortedFunc(s.Series, func(a, b Point) int { return cmp.Compare(a.T, b.T) }):
 		return errors.New("its series is out of order")
-	}
-	return nil
-}
-
-// Wrong counts the answers that a correct server can't give.
-func (s *Subject) Wrong() int64 {
-	var n int64
-	for kind, count := range s.Errors {
-		if IsWrong(kind) {
-			n += count
-		}
-	}
-	return n
-}
-
-// IsWrong tells a wrong answer from none.
-func IsWrong(kind string) bool {
-	return len(kind) > len(wrongPrefix) && kind[:len(wrongPrefix)] == wrongPrefix
-}
-
-// Measured are the subjects that the run is about.
-func (r *Result) Measured() []*Subject { return r.withRole(RoleMeasured) }
-
-// Ceilings are the subjects that those can't be faster than.
-func (r *Result) Ceilings() []*Subject { return r.withRole(RoleCeiling) }
-
-func (r *Result) withRole(role Role) []*Subject {
-	var list []*Subject
-	for i := range r.Subjects {
-		if r.Subjects[i].Role == role {
-			list = append(list, &r.Subjects[i])
-		}
-	}
-	return list
-}
-
-// Subject returns the one of a name, or nil.
-func (r *Result) Subject(name string) *Subject {
-	for i := range r.Subjects {
-		if r.Subjects[i].Name == name {
-			return &r.Subjects[i]
-		}
 	}
 	return nil
 }

@@ -6,207 +6,171 @@ import (
 	"slices"
 )
 
-// Combine puts several runs of the same benchmark together: counts add up, distributions are merged as a whole, rates and
-// shares are medians of the runs, and each run's figures are kept for their range. What belongs to the seconds of one run
-// alone, its series, faults and nodes, is left out. It is invalid where one of them is.
+// Combine merges runs of the same benchmark. It adds counts, merges histograms, takes the medians of rates and shares,
+// and keeps each run's Figures. It drops time series, faults and nodes. One invalid run makes the result invalid.
 func Combine(results ...*Result) (*Result, error) {
-	if len(results) == 0 {
-		return nil, errors.New("there is no run to put together")
-	}
-	if len(results) == 1 {
+	switch len(results) {
+	case 0:
+		return nil, errors.New("there is no run")
+	case 1:
 		return results[0], nil
 	}
 	first := results[0]
-	sum := *first
-	sum.Runs, sum.Seconds, sum.Nodes, sum.Faults, sum.Generator = 0, 0, nil, nil, nil
-	sum.Verdict, sum.Notes, sum.Subjects = Verdict{Valid: true}, nil, nil
-	note := func(text string) {
-		if !slices.Contains(sum.Notes, text) {
-			sum.Notes = append(sum.Notes, text)
-		}
+	sum := &Result{
+		Kind: Kind, Version: Version, Command: first.Command, Started: first.Started, Environment: first.Environment,
+		Workload: first.Workload, About: first.About, Load: first.Load, Exchange: first.Exchange,
+		SLO: combineSLO(results), Verdict: Verdict{Valid: true},
 	}
+	sum.Load.Steps = nil
+	subjects := make([][]Subject, len(first.WithTotal()))
 	for i, r := range results {
 		if err := Comparable(first, r); err != nil {
-			return nil, fmt.Errorf("run %d is of another benchmark than the first: %w", i+1, err)
+			return nil, fmt.Errorf("run %d does not repeat the first: %w", i+1, err)
 		}
-		for _, difference := range Differences(first, r) {
-			note(fmt.Sprintf("run %d differs from the first in %s", i+1, difference))
-		}
-		sum.Runs += max(1, r.Runs)
-		sum.Seconds += r.Seconds
-		if r.Started.Before(sum.Started) {
-			sum.Started = r.Started
-		}
-		if !r.Verdict.Valid {
-			sum.Verdict.Valid = false
-			for _, reason := range r.Verdict.Reasons {
-				sum.Verdict.Reasons = append(sum.Verdict.Reasons, fmt.Sprintf("run %d: %s", i+1, reason))
+		sum.addRun(i+1, r)
+		for j, s := range first.WithTotal() {
+			part := r.Subject(s.Name)
+			if part == nil {
+				return nil, fmt.Errorf("run %d has no subject %q", i+1, s.Name)
 			}
-		}
-		for _, text := range r.Notes {
-			note(text)
+			subjects[j] = append(subjects[j], *part)
 		}
 	}
-	for i := range first.Subjects {
-		var parts []*Subject
-		for n, r := range results {
-			part := r.Subject(first.Subjects[i].Name)
-			if part == nil {
-				return nil, fmt.Errorf("run %d has no subject %q", n+1, first.Subjects[i].Name)
-			}
-			parts = append(parts, part)
-		}
+	for _, parts := range subjects {
 		s, err := combineSubject(parts)
 		if err != nil {
-			return nil, fmt.Errorf("subject %q: %w", first.Subjects[i].Name, err)
+			return nil, fmt.Errorf("subject %q: %w", s.Name, err)
 		}
-		sum.Subjects = append(sum.Subjects, *s)
+		sum.Subjects = append(sum.Subjects, s)
 	}
-	sum.SLO = combineSLO(results)
-	sum.Load.Steps = nil
-	return &sum, nil
+	if first.Total != nil {
+		sum.Total, sum.Subjects = &sum.Subjects[0], sum.Subjects[1:]
+	}
+	return sum, nil
 }
 
-func combineSubject(parts []*Subject) (*Subject, error) {
-	first := parts[0]
-	sum := Subject{Name: first.Name, Role: first.Role, Ceiling: first.Ceiling, Errors: make(map[string]int64)}
-	var rates []float64
+func (r *Result) addRun(number int, run *Result) {
+	r.Runs += max(1, run.Runs)
+	r.Seconds += run.Seconds
+	r.Interrupted = r.Interrupted || run.Interrupted
+	r.Verdict.Valid = r.Verdict.Valid && run.Verdict.Valid
+	if run.Started.Before(r.Started) {
+		r.Started = run.Started
+	}
+	for _, reason := range run.Verdict.Reasons {
+		r.Verdict.Reasons = append(r.Verdict.Reasons, fmt.Sprintf("run %d: %s", number, reason))
+	}
+	for _, difference := range Differences(r, run) {
+		r.Notes = append(r.Notes, fmt.Sprintf("run %d differs from the first in %s", number, difference))
+	}
+	for _, note := range run.Notes {
+		if !slices.Contains(r.Notes, note) {
+			r.Notes = append(r.Notes, note)
+		}
+	}
+}
+
+func combineSubject(parts []Subject) (Subject, error) {
+	sum := Subject{
+		Name: parts[0].Name, Role: parts[0].Role, Ceiling: parts[0].Ceiling, Errors: map[string]int64{},
+		CPUPer:   medianIn(parts, func(s *Subject) *float64 { return s.CPUPer }),
+		Allocs:   medianIn(parts, func(s *Subject) *float64 { return s.Allocs }),
+		Server:   medianIn(parts, func(s *Subject) *float64 { return s.Server }),
+		Generate: medianIn(parts, func(s *Subject) *float64 { return s.Generate }),
+	}
+	var latency, service, lag []*Distribution
+	shares := map[string][]Share{}
 	for _, part := range parts {
 		sum.Runs = append(sum.Runs, part.Figures()...)
 		sum.Seconds += part.Seconds
+		sum.Bound = sum.Bound || part.Bound
 		c, p := &sum.Counts, &part.Counts
 		c.Offered, c.Sent, c.Completed = c.Offered+p.Offered, c.Sent+p.Sent, c.Completed+p.Completed
 		c.Failed, c.Late, c.Skipped = c.Failed+p.Failed, c.Late+p.Late, c.Skipped+p.Skipped
+		latency, service, lag = append(latency, part.Latency), append(service, part.Service), append(lag, part.Lag)
 		for kind, n := range part.Errors {
 			sum.Errors[kind] += n
 		}
-		sum.Bound = sum.Bound || part.Bound
-	}
-	for i := range sum.Runs {
-		rates = append(rates, sum.Runs[i].Rate)
-	}
-	sum.Rate = Median(rates)
-	var err error
-	for _, d := range []struct {
-		into **Distribution
-		of   func(*Subject) *Distribution
-	}{
-		{&sum.Latency, func(s *Subject) *Distribution { return s.Latency }},
-		{&sum.Service, func(s *Subject) *Distribution { return s.Service }},
-		{&sum.Lag, func(s *Subject) *Distribution { return s.Lag }},
-	} {
-		var all []*Distribution
-		for _, part := range parts {
-			all = append(all, d.of(part))
-		}
-		if *d.into, err = merge(all); err != nil {
-			return nil, err
+		for _, share := range part.Shares {
+			shares[share.Of] = append(shares[share.Of], share)
 		}
 	}
-	sum.CPUPer = medianOf(parts, func(s *Subject) *float64 { return s.CPUPer })
-	sum.Allocs = medianOf(parts, func(s *Subject) *float64 { return s.Allocs })
-	sum.Server = medianOf(parts, func(s *Subject) *float64 { return s.Server })
-	sum.Generate = medianOf(parts, func(s *Subject) *float64 { return s.Generate })
-	for i := range first.Shares {
-		sum.Shares = append(sum.Shares, combineShare(parts, first.Shares[i].Of))
+	sum.Rate = RangeIn(sum.Runs, func(f *Figures) *float64 { return &f.Rate }).Median
+	for _, share := range parts[0].Shares {
+		var medians []float64
+		for _, run := range shares[share.Of] {
+			medians = append(medians, run.Rounds.Median)
+		}
+		share.Rounds, share.ByCPU = SpreadOf(medians), medianIn(shares[share.Of], func(s *Share) *float64 { return s.ByCPU })
+		if share.Met != nil && share.Target != nil {
+			share.Met = new(share.Rounds.Median >= *share.Target)
+		}
+		sum.Shares = append(sum.Shares, share)
 	}
-	if len(sum.Errors) == 0 {
-		sum.Errors = nil
-	}
-	return &sum, nil
+	var errs [3]error
+	sum.Latency, errs[0] = merge(latency)
+	sum.Service, errs[1] = merge(service)
+	sum.Lag, errs[2] = merge(lag)
+	return sum, errors.Join(errs[:]...)
 }
 
-// combineShare is the spread of the runs' medians.
-func combineShare(parts []*Subject, of string) Share {
-	sum := Share{Of: of}
-	var medians, byCPU []float64
-	judged := false
-	for _, part := range parts {
-		for i := range part.Shares {
-			share := &part.Shares[i]
-			if share.Of != of {
-				continue
-			}
-			medians = append(medians, share.Rounds.Median)
-			if share.ByCPU != nil {
-				byCPU = append(byCPU, *share.ByCPU)
-			}
-			if share.Target != nil {
-				sum.Target = share.Target
-			}
-			judged = judged || share.Met != nil
-		}
-	}
-	sum.Rounds = SpreadOf(medians)
-	if len(byCPU) > 0 {
-		sum.ByCPU = new(Median(byCPU))
-	}
-	if judged && sum.Target != nil {
-		sum.Met = new(sum.Rounds.Median >= *sum.Target)
-	}
-	return sum
-}
-
-// combineSLO has an objective met where more than half of the runs met it: then their median does.
+// combineSLO counts an objective as met if most runs met it. It returns nil if the runs have different objectives.
 func combineSLO(results []*Result) *SLO {
-	first := results[0].SLO
-	if first == nil {
-		return nil
-	}
-	sum := &SLO{Text: first.Text, Objectives: slices.Clone(first.Objectives), Met: true}
-	for i := range sum.Objectives {
-		o := &sum.Objectives[i]
-		var measured []float64
-		met := 0
-		for _, r := range results {
-			if r.SLO == nil || i >= len(r.SLO.Objectives) || r.SLO.Objectives[i].Text != o.Text {
-				return nil // they were asked for different things
-			}
-			measured = append(measured, r.SLO.Objectives[i].Measured)
-			if r.SLO.Objectives[i].Met {
-				met++
-			}
-		}
-		o.Measured, o.Met = Median(measured), 2*met > len(results)
-		sum.Met = sum.Met && o.Met
-	}
-	var highest []float64
+	var all []SLO
 	for _, r := range results {
-		if r.SLO.Highest != nil {
-			highest = append(highest, *r.SLO.Highest)
+		if r.SLO == nil || !slices.EqualFunc(r.SLO.Objectives, results[0].SLO.Objectives, func(a, b Objective) bool { return a.Text == b.Text }) {
+			return nil
 		}
+		all = append(all, *r.SLO)
 	}
-	if len(highest) > 0 {
-		sum.Highest = new(Median(highest))
+	sum := &SLO{Text: all[0].Text, Met: true, Highest: medianIn(all, func(s *SLO) *float64 { return s.Highest })}
+	for i, o := range all[0].Objectives {
+		missed := slices.DeleteFunc(slices.Clone(all), func(s SLO) bool { return s.Objectives[i].Met })
+		o.Met = 2*len(missed) < len(all)
+		o.Failed = !o.Met && slices.ContainsFunc(missed, func(s SLO) bool { return s.Objectives[i].Failed })
+		o.Measured = RangeIn(all, func(s *SLO) *float64 { return &s.Objectives[i].Measured }).Median
+		sum.Objectives, sum.Met = append(sum.Objectives, o), sum.Met && o.Met
 	}
 	return sum
 }
 
-func medianOf(parts []*Subject, of func(*Subject) *float64) *float64 {
-	var values []float64
-	for _, part := range parts {
-		if v := of(part); v != nil {
-			values = append(values, *v)
-		}
-	}
-	if len(values) == 0 {
-		return nil
-	}
-	return new(Median(values))
-}
-
-// Comparable reports what keeps two results from being of the same benchmark.
-func Comparable(a, b *Result) error {
-	switch {
-	case a.Workload != b.Workload:
-		return fmt.Errorf("one has workload %q and the other %q", a.Workload, b.Workload)
-	case a.Load.Model != b.Load.Model:
-		return fmt.Errorf("one has an %s load and the other a %s one", a.Load.Model, b.Load.Model)
+func medianIn[T any](items []T, of func(*T) *float64) *float64 {
+	if r := RangeIn(items, of); r.Count > 0 {
+		return &r.Median
 	}
 	return nil
 }
 
-// Differences lists what may explain that figures differ and is not the code.
+// ChoseRate reports whether an open-loop run derived its rate from the server's capacity, as a search does.
+func (r *Result) ChoseRate() bool {
+	return r.Load.Model == Open && (r.Load.Rate == 0 || len(r.Load.Steps) > 0 || r.SLO != nil && r.SLO.Highest != nil)
+}
+
+// Comparable returns an error if the results come from different workloads or different offered loads.
+func Comparable(a, b *Result) error {
+	switch {
+	case a.Workload != b.Workload:
+		return fmt.Errorf("the workloads are %q and %q", a.Workload, b.Workload)
+	case a.offered() != b.offered():
+		return fmt.Errorf("the loads are %s and %s; repeat one run with the other's load", a.offered(), b.offered())
+	}
+	return nil
+}
+
+func (r *Result) offered() string {
+	l := &r.Load
+	switch {
+	case l.Model == Closed:
+		return "a closed loop"
+	case r.ChoseRate():
+		return "an open loop that finds its rate"
+	case l.From > 0:
+		return fmt.Sprintf("a ramp from %g/s to %g/s", l.From, l.Rate)
+	}
+	return fmt.Sprintf("an open loop at %g/s", l.Rate)
+}
+
+// Differences lists the circumstances, other than the code, that may explain different figures.
 func Differences(a, b *Result) []string {
 	var list []string
 	add := func(what string, x, y any) {
@@ -225,51 +189,27 @@ func Differences(a, b *Result) []string {
 	add("generator CPUs", len(e.GeneratorCPUs), len(f.GeneratorCPUs))
 	add("pinned", e.Pinned, f.Pinned)
 	add("scheduling", e.Policy(), f.Policy())
-	add("rate offered", a.Load.Rate, b.Load.Rate)
 	add("connections", a.Load.Connections, b.Load.Connections)
 	add("measured seconds", a.Load.Seconds, b.Load.Seconds)
 	add("rounds", a.Load.Rounds, b.Load.Rounds)
 	return list
 }
 
-// Names are those of all subjects of both, those of the first in their order.
-func Names(a, b *Result) []string {
-	var list []string
-	seen := make(map[string]bool)
-	for _, r := range []*Result{a, b} {
-		for i := range r.Subjects {
-			if name := r.Subjects[i].Name; !seen[name] {
-				seen[name] = true
-				list = append(list, name)
-			}
-		}
-	}
-	return list
-}
-
-// Group gathers the runs of the same benchmark under the same load, in the order in which each first came.
-func Group(results []*Result) [][]*Result {
-	var groups [][]*Result
+// Group groups the runs that repeat each other, in the order of their first appearance.
+func Group(results []*Result) (groups [][]*Result) {
 	for _, r := range results {
-		at := slices.IndexFunc(groups, func(g []*Result) bool { return repeats(g[0], r) })
-		if at < 0 {
-			groups = append(groups, nil)
-			at = len(groups) - 1
+		if i := slices.IndexFunc(groups, func(g []*Result) bool { return repeats(g[0], r) }); i >= 0 {
+			groups[i] = append(groups[i], r)
+		} else {
+			groups = append(groups, []*Result{r})
 		}
-		groups[at] = append(groups[at], r)
 	}
 	return groups
 }
 
 func repeats(a, b *Result) bool {
-	if Comparable(a, b) != nil || a.Load.Rate != b.Load.Rate || a.Load.From != b.Load.From || a.Load.Connections != b.Load.Connections {
-		return false
-	}
-	if a.Environment.Policy() != b.Environment.Policy() {
-		return false
-	}
-	if (a.SLO == nil) != (b.SLO == nil) || a.SLO != nil && a.SLO.Text != b.SLO.Text {
-		return false
-	}
-	return slices.EqualFunc(a.Subjects, b.Subjects, func(x, y Subject) bool { return x.Name == y.Name })
+	sameSLO := a.SLO == b.SLO || a.SLO != nil && b.SLO != nil && a.SLO.Text == b.SLO.Text
+	return sameSLO && Comparable(a, b) == nil && a.Load.Connections == b.Load.Connections &&
+		a.Environment.Policy() == b.Environment.Policy() &&
+		slices.EqualFunc(a.Subjects, b.Subjects, func(x, y Subject) bool { return x.Name == y.Name })
 }

@@ -143,3 +143,14 @@ func TestRunsOfTheSameLoadAreGathered(t *testing.T) {
 	require.Equal(t, [][]*Result{{mint, again}, {faster}, {other}, {longer}}, Group([]*Result{mint, faster, other, again, longer}))
 	require.Empty(t, Group(nil))
 }
+
+func TestTotalsAreCombined(t *testing.T) {
+	r := sample(t)
+	r.Total = new(r.Subjects[0])
+	r.Total.Name = "total"
+	sum, err := Combine(r, r)
+	require.NoError(t, err)
+	require.Equal(t, "total", sum.Total.Name)
+	require.EqualValues(t, 4000, sum.Total.Counts.Offered)
+	require.Len(t, sum.Subjects, 1)
+}

@@ -2,7 +2,6 @@ package result
 
 import (
 	"fmt"
-	"math"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
@@ -10,7 +9,7 @@ import (
 // maxHistogramText bounds an encoded histogram; one of a minute at three digits has some kilobytes.
 const maxHistogramText = 1 << 20
 
-// Distribution is what became of many latencies, in microseconds. The percentiles are those of Histogram and are exact
+// Distribution summarizes latencies, in microseconds. The percentiles are those of Histogram and are exact
 // to its three digits.
 type Distribution struct {
 	Count int64   `json:"count"`
@@ -30,27 +29,18 @@ type Distribution struct {
 
 // NewDistribution summarizes a histogram of nanoseconds and keeps it.
 func NewDistribution(h *hdrhistogram.Histogram) (*Distribution, error) {
-	d := new(Distribution)
-	d.summarize(h)
-	if d.Count == 0 {
-		return d, nil
+	if h.TotalCount() == 0 {
+		return new(Distribution), nil
 	}
 	text, err := h.Encode(hdrhistogram.V2CompressedEncodingCookieBase)
 	if err != nil {
 		return nil, fmt.Errorf("encoding a histogram: %w", err)
 	}
-	d.Histogram = string(text)
-	return d, nil
-}
-
-func (d *Distribution) summarize(h *hdrhistogram.Histogram) {
 	at := func(percentile float64) float64 { return float64(h.ValueAtPercentile(percentile)) / 1e3 }
-	d.Count = h.TotalCount()
-	if d.Count == 0 {
-		return
-	}
-	d.Min, d.Mean, d.Max = float64(h.Min())/1e3, h.Mean()/1e3, float64(h.Max())/1e3
-	d.P50, d.P90, d.P99, d.P999, d.P9999 = at(50), at(90), at(99), at(99.9), at(99.99)
+	return &Distribution{
+		Count: h.TotalCount(), Min: float64(h.Min()) / 1e3, Mean: h.Mean() / 1e3, Max: float64(h.Max()) / 1e3,
+		P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), P9999: at(99.99), Histogram: string(text),
+	}, nil
 }
 
 // Decode returns the histogram of nanoseconds, or nil where none was kept.
@@ -66,40 +56,12 @@ func (d *Distribution) Decode() (*hdrhistogram.Histogram, error) {
 		return nil, fmt.Errorf("decoding a histogram: %w", err)
 	}
 	if h.TotalCount() != d.Count {
-		return nil, fmt.Errorf("a histogram holds %d latencies, and its summary says %d", h.TotalCount(), d.Count)
+		return nil, fmt.Errorf("a histogram holds %d latencies, and its summary counts %d", h.TotalCount(), d.Count)
 	}
 	return h, nil
 }
 
-// Percentile is one point of a percentile curve.
-type Percentile struct {
-	Percent float64 // 0 to 100, exclusive
-	Micros  float64
-}
-
-// ticksPerHalf is how many points a curve has in each halving of what is left to 100 %, as HdrHistogram's own plots do.
-const ticksPerHalf = 5
-
-// Curve returns the percentile curve: as dense in the tail as near the median, up to the last percentile that one
-// latency alone can decide. It has no point where no histogram was kept.
-func (d *Distribution) Curve() ([]Percentile, error) {
-	h, err := d.Decode()
-	if err != nil || h == nil {
-		return nil, err
-	}
-	var curve []Percentile
-	last := 1 - 1/float64(h.TotalCount())
-	for tick := 0; ; tick++ {
-		quantile := 1 - math.Pow(2, -float64(tick)/ticksPerHalf)
-		if quantile >= last {
-			break
-		}
-		curve = append(curve, Percentile{Percent: 100 * quantile, Micros: float64(h.ValueAtPercentile(100*quantile)) / 1e3})
-	}
-	return append(curve, Percentile{Percent: 100 * last, Micros: float64(h.Max()) / 1e3}), nil
-}
-
-// merge joins several distributions, exactly where all kept their histograms. Without those nothing can be said.
+// merge merges distributions exactly. It returns nil if one of them has no histogram.
 func merge(parts []*Distribution) (*Distribution, error) {
 	var sum *hdrhistogram.Histogram
 	for _, part := range parts {

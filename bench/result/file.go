@@ -7,14 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
 // maxFile bounds what is read: a day of seconds for ten subjects has about 10 MiB.
 const maxFile = 64 << 20
-
-// suffix is that of results in a folder.
-const suffix = ".json"
 
 // ErrNewer means that a file was written by a later version of this program.
 var ErrNewer = errors.New("written by a newer version of deputy")
@@ -24,10 +20,7 @@ var ErrNoResult = errors.New("not a benchmark's result")
 
 // Write writes the result as one JSON document. It sets its kind and version.
 func (r *Result) Write(w io.Writer) error {
-	r.Kind, r.Version = Kind, Version
-	if r.Runs == 0 {
-		r.Runs = 1
-	}
+	r.Kind, r.Version, r.Runs = Kind, Version, max(1, r.Runs)
 	if err := r.Check(); err != nil {
 		return fmt.Errorf("BUG: the result contradicts itself: %w", err)
 	}
@@ -65,25 +58,11 @@ func Read(in io.Reader) (*Result, error) {
 	if err := json.Unmarshal(text, r); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoResult, err)
 	}
-	if r.Runs == 0 {
-		r.Runs = 1
-	}
+	r.Runs = max(1, r.Runs)
 	if err := r.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoResult, err)
 	}
 	return r, nil
-}
-
-// WriteFile writes the result to a file, which it replaces.
-func (r *Result) WriteFile(name string) error {
-	f, err := os.Create(name)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(r.Write(f), f.Close()); err != nil {
-		return fmt.Errorf("writing %s: %w", name, err)
-	}
-	return nil
 }
 
 // ReadFile reads one result.
@@ -100,53 +79,30 @@ func ReadFile(name string) (*Result, error) {
 	return r, nil
 }
 
-// ReadAll reads the results that the names mean: files, and folders of files that end in .json, in order. Of a folder
-// it passes over what is no result, but not over what it can't read.
-func ReadAll(names ...string) ([]*Result, error) {
-	var results []*Result
+// ReadAll reads files, and the .json files of folders, in order. In a folder it skips documents that are not results.
+func ReadAll(names ...string) (results []*Result, _ error) {
 	for _, name := range names {
-		info, err := os.Stat(name)
-		if err != nil {
-			return nil, err
+		entries, notFolder := os.ReadDir(name)
+		var files []string
+		if notFolder != nil {
+			files = []string{name} // ReadFile reports a name that can't be read at all
 		}
-		if !info.IsDir() {
-			r, err := ReadFile(name)
-			if err != nil {
+		for _, entry := range entries {
+			if !entry.IsDir() && filepath.Ext(entry.Name()) == ".json" {
+				files = append(files, filepath.Join(name, entry.Name()))
+			}
+		}
+		before := len(results)
+		for _, file := range files {
+			if r, err := ReadFile(file); err == nil {
+				results = append(results, r)
+			} else if file == name || !errors.Is(err, ErrNoResult) {
 				return nil, err
 			}
-			results = append(results, r)
-			continue
 		}
-		found, err := readFolder(name)
-		if err != nil {
-			return nil, err
+		if len(results) == before {
+			return nil, fmt.Errorf("folder %s holds no result (deputy bench … --json FILE writes one)", name)
 		}
-		results = append(results, found...)
-	}
-	return results, nil
-}
-
-func readFolder(name string) ([]*Result, error) {
-	entries, err := os.ReadDir(name)
-	if err != nil {
-		return nil, err
-	}
-	var results []*Result
-	for _, entry := range entries {
-		if entry.IsDir() || !strings.HasSuffix(entry.Name(), suffix) {
-			continue
-		}
-		r, err := ReadFile(filepath.Join(name, entry.Name()))
-		if errors.Is(err, ErrNoResult) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		results = append(results, r)
-	}
-	if len(results) == 0 {
-		return nil, fmt.Errorf("folder %s holds no result (deputy bench … --json FILE writes one)", name)
 	}
 	return results, nil
 }

@@ -3,7 +3,7 @@ package result
 // Model is how a load decides when to ask.
 type Model string
 
-// The models. Only the open one says anything about latency under a load that the server doesn't choose.
+// The models. Only the open one measures latency under a load that the server doesn't choose.
 const (
 	Open   Model = "open"   // requests are due at a rate, whether or not earlier ones were answered
 	Closed Model = "closed" // a connection asks again once it has its answer: finds throughput, hides waiting
@@ -50,4 +50,5 @@ type Objective struct {
 	Measured float64 `json:"measured"`
 	Unit     string  `json:"unit"` // "us", "share" or "per second"
 	Met      bool    `json:"met"`
+	Failed   bool    `json:"failed,omitempty"` // the percentile falls on failed or skipped requests
 }

@@ -1,9 +1,7 @@
-// Package result is what a benchmark found, as data: the one shape that every run writes, and that tables, pages and
-// comparisons are made from.
+// Package result defines the file that a benchmark writes, and that reports and comparisons read.
 //
-// A result outlives the binary that wrote it: it is attached to design documents and compared with runs of a year
-// later. So it carries a version, says everything that a figure must not be quoted without, and holds whole
-// distributions and not only the percentiles that seemed enough on the day.
+// A result outlives the binary that wrote it. It therefore has a version, records its environment, and contains whole
+// histograms.
 //
 // Units: latencies are microseconds, all other times are seconds, rates are per second, shares are 0 to 1.
 // What could not be measured is absent, never zero: a nil pointer, a nil slice.
@@ -34,16 +32,50 @@ type Result struct {
 	Load        Load        `json:"load"`
 	Exchange    *Exchange   `json:"exchange,omitempty"`
 	Generator   *Generator  `json:"generator,omitempty"`
-	Subjects    []Subject   `json:"subjects"` // what was measured first, then the ceilings
+	Subjects    []Subject   `json:"subjects"`          // what was measured first, then the ceilings
+	Total       *Subject    `json:"total,omitempty"`   // all operations of a mixed workload
+	ByNode      []Subject   `json:"by_node,omitempty"` // all operations, for each loaded node
 	Nodes       []Node      `json:"nodes,omitempty"`
 	SLO         *SLO        `json:"slo,omitempty"`
 	Faults      []Fault     `json:"faults,omitempty"` // in the order they happened
 	Verdict     Verdict     `json:"verdict"`
-	Notes       []string    `json:"notes,omitempty"` // what to know before quoting a figure
-	Runs        int         `json:"runs"`            // that this result is made of; 1 unless it was put together
+	Interrupted bool        `json:"interrupted,omitempty"` // the run ended early
+	Notes       []string    `json:"notes,omitempty"`       // what to know before quoting a figure
+	Runs        int         `json:"runs"`                  // that this result is made of; 1 unless it was put together
 }
 
-// Environment is what a figure must not be quoted without.
+// WithTotal returns the subjects, preceded by their total if there is one.
+func (r *Result) WithTotal() []Subject {
+	if r.Total == nil {
+		return r.Subjects
+	}
+	return append([]Subject{*r.Total}, r.Subjects...)
+}
+
+// Measured returns the subjects with RoleMeasured.
+func (r *Result) Measured() (list []*Subject) {
+	for i := range r.Subjects {
+		if r.Subjects[i].Role == RoleMeasured {
+			list = append(list, &r.Subjects[i])
+		}
+	}
+	return list
+}
+
+// Subject returns the subject or total with the given name, or nil.
+func (r *Result) Subject(name string) *Subject {
+	for i := range r.Subjects {
+		if r.Subjects[i].Name == name {
+			return &r.Subjects[i]
+		}
+	}
+	if r.Total != nil && r.Total.Name == name {
+		return r.Total
+	}
+	return nil
+}
+
+// Environment describes the build and the machine.
 type Environment struct {
 	Version       string `json:"deputy"`           // release, or the commit the binary was built from
 	Commit        string `json:"commit,omitempty"` // "+changes" at its end where the tree was not clean
@@ -62,10 +94,10 @@ type Environment struct {
 	Scheduling string `json:"scheduling,omitempty"`
 }
 
-// OrdinaryScheduling is that of whatever asks for no other.
+// OrdinaryScheduling is the kernel's default policy.
 const OrdinaryScheduling = "other 0"
 
-// Policy is Scheduling, and the ordinary one where the result doesn't say: those of before it was asked don't.
+// Policy returns Scheduling, or the default policy for a file without that field.
 func (e *Environment) Policy() string { return cmp.Or(e.Scheduling, OrdinaryScheduling) }
 
 // Fsync is how long the disk takes to make one small append safe: what a write through the log can't be faster than.
@@ -98,6 +130,7 @@ type Node struct {
 	Subject   string   `json:"subject,omitempty"` // that loaded it, where each has servers of its own
 	Requests  int64    `json:"requests"`
 	CPU       float64  `json:"cpu"`                   // seconds used
+	IdleCPU   *float64 `json:"idle_cpu,omitempty"`    // CPU seconds per second without load; PerOp and Subject.CPUPer exclude it
 	PerOp     *float64 `json:"cpu_us_per_request"`    // nil where the node answered nothing
 	RSS       int64    `json:"rss_bytes"`             // at the end
 	PeakRSS   int64    `json:"peak_rss_bytes"`        // largest seen
@@ -115,7 +148,7 @@ type Fault struct {
 	Detail string    `json:"detail,omitempty"`
 }
 
-// FaultKind says what happened.
+// FaultKind is the type of a Fault.
 type FaultKind string
 
 // What may happen to a node.
@@ -128,13 +161,13 @@ const (
 	FaultLeaderChanged FaultKind = "leader changed" // Node is the new one
 )
 
-// Verdict says whether the figures may be believed.
+// Verdict records whether the figures are reliable.
 type Verdict struct {
 	Valid   bool     `json:"valid"`
 	Reasons []string `json:"reasons,omitempty"` // why not
 }
 
-// Spread is a median with the quarter below and above it: how far rounds differed says how far to trust it.
+// Spread is a median with its quartiles.
 type Spread struct {
 	Median float64 `json:"median"`
 	Low    float64 `json:"p25"`

@@ -3,6 +3,7 @@ package result
 import (
 	"bytes"
 	"encoding/json"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -117,32 +118,10 @@ func TestADistributionThatDiffersFromItsHistogramIsRefused(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestThePercentileCurveNeverFallsAndEndsAtTheLargest(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		values := rapid.SliceOfN(rapid.Int64Range(1000, 60e9), 1, 500).Draw(t, "latencies")
-		d, err := NewDistribution(histogram(values...))
-		if err != nil {
-			t.Fatal(err)
-		}
-		curve, err := d.Curve()
-		if err != nil || len(curve) == 0 {
-			t.Fatalf("no curve: %v", err)
-		}
-		for i := 1; i < len(curve); i++ {
-			if curve[i].Micros < curve[i-1].Micros || curve[i].Percent <= curve[i-1].Percent {
-				t.Fatalf("falls at %d: %v", i, curve)
-			}
-		}
-		if last := curve[len(curve)-1]; last.Micros != d.Max || last.Percent >= 100 {
-			t.Fatalf("ends at %v, the largest is %v", last, d.Max)
-		}
-	})
-}
-
 func TestTheMedianLiesInTheMiddle(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		values := rapid.SliceOfN(rapid.Float64Range(-1e300, 1e300), 1, 50).Draw(t, "values")
-		r := RangeOf(values)
+		r := RangeIn(values, func(f *float64) *float64 { return f })
 		below, above := 0, 0
 		for _, v := range values {
 			if v <= r.Median {
@@ -160,6 +139,17 @@ func TestTheMedianLiesInTheMiddle(t *testing.T) {
 			t.Fatalf("%v and %v are out of order", r, s)
 		}
 	})
-	require.Zero(t, RangeOf(nil))
+	require.Zero(t, RangeIn[float64](nil, nil))
 	require.Zero(t, SpreadOf(nil))
+}
+
+// A real run wrote this file in the format of the first release.
+func TestAReleasedResultIsReadCompletely(t *testing.T) {
+	released, err := os.ReadFile("testdata/released.json")
+	require.NoError(t, err)
+	r, err := Read(bytes.NewReader(released))
+	require.NoError(t, err)
+	var again strings.Builder
+	require.NoError(t, r.Write(&again))
+	require.JSONEq(t, string(released), again.String())
 }

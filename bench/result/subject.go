@@ -1,5 +1,7 @@
 package result
 
+import "strings"
+
 // Role is what a subject is in the run.
 type Role string
 
@@ -34,7 +36,7 @@ type Subject struct {
 	Runs     []Figures        `json:"runs,omitempty"`                      // of each run, where several were put together
 }
 
-// Counts say what became of every request. Offered = Sent + Skipped, and Sent = Completed + Failed.
+// Counts account for every request. Offered = Sent + Skipped, and Sent = Completed + Failed.
 type Counts struct {
 	Offered   int64 `json:"offered"`   // due in the measured time; of a closed loop as many as were sent
 	Sent      int64 `json:"sent"`      // a connection was asked for, at least
@@ -43,6 +45,9 @@ type Counts struct {
 	Late      int64 `json:"late"`      // of those sent: later than they were due by more than Load.LateAfter
 	Skipped   int64 `json:"skipped"`   // due, and never sent, as too many were under way
 }
+
+// ErrorShare is the share of the offered requests that failed or were never sent.
+func (c Counts) ErrorShare() float64 { return float64(c.Failed+c.Skipped) / float64(max(1, c.Offered)) }
 
 // Kinds of errors besides "http " and a status. The last four are answers that a correct server can't give.
 const (
@@ -58,8 +63,18 @@ const (
 	ErrorGoodTokenRefused = "wrong: good token refused"
 )
 
-// wrongPrefix begins the kinds that are wrong answers rather than none.
-const wrongPrefix = "wrong: "
+// IsWrong reports whether an error kind is a wrong answer rather than a missing one.
+func IsWrong(kind string) bool { return strings.HasPrefix(kind, "wrong: ") }
+
+// Wrong counts the answers that a correct server can't give.
+func (s *Subject) Wrong() (n int64) {
+	for kind, count := range s.Errors {
+		if IsWrong(kind) {
+			n += count
+		}
+	}
+	return n
+}
 
 // WarmUp is what was seen before the measured time.
 type WarmUp struct {
@@ -88,5 +103,5 @@ type Share struct {
 	Rounds Spread   `json:"rounds"`
 	ByCPU  *float64 `json:"by_cpu,omitempty"` // the same by the servers' CPU time, which what else runs can't spoil
 	Target *float64 `json:"target,omitempty"`
-	Met    *bool    `json:"met,omitempty"` // nil where the target does not speak of a run like this
+	Met    *bool    `json:"met,omitempty"` // nil where the target does not apply to this run
 }

@@ -30,7 +30,6 @@ func (a *app) benchCommand() *cobra.Command {
 // benchReport is what every benchmark ends with.
 type benchReport interface {
 	WriteTable(io.Writer) error
-	WriteJSON(io.Writer) error
 }
 
 // errMissed is the failure of a benchmark that ran well and found too little.
@@ -48,11 +47,7 @@ func (a *app) benchmark(require *bool, act func(ctx context.Context, log *slog.L
 		if report == nil {
 			return err
 		}
-		write := report.WriteTable
-		if a.output == formatJSON {
-			write = report.WriteJSON
-		}
-		if err := errors.Join(err, write(a.out)); err != nil {
+		if err := errors.Join(err, a.showBench(report, report.WriteTable)); err != nil {
 			return err
 		}
 		if require != nil && *require && !met {
@@ -144,7 +139,7 @@ func (a *app) benchScale() *cobra.Command {
 		Use:   "scale",
 		Short: "Memory, snapshots and mint speed of a large store, in this process",
 		Long: `Fill one state machine in this process by way of the replicated log's commands, and print bytes per object,
-what a snapshot costs, and how fast sessions are minted over it, and tokens verified, compared with an empty one. It says
+what a snapshot costs, and how fast sessions are minted over it, and tokens verified, compared with an empty one. It reports
 how much memory it will need before it begins, and refuses where there is less.
 
 --restart measures the real server instead: it fills a data folder by the API of a server that it brings up, kills that
@@ -160,7 +155,7 @@ server, times the next one until it is ready, and compares the two workloads the
 			if err != nil {
 				return nil, false, fmt.Errorf("finding this binary: %w", err)
 			}
-			report, err := bench.Restart(ctx, bench.RestartOptions{ScaleOptions: o, Binary: binary, Folder: folder, Stderr: a.err})
+			report, err := bench.Restart(ctx, bench.RestartOptions{ScaleOptions: o, Binary: binary, Folder: folder})
 			if report == nil {
 				return nil, false, err
 			}

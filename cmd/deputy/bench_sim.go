@@ -13,10 +13,10 @@ func (a *app) benchSim() *cobra.Command {
 	var o bench.SimOptions
 	cmd := &cobra.Command{
 		Use:   "sim",
-		Short: "What leases and gossip cost clusters of 10, 100 and 1,000 nodes, simulated",
+		Short: "Simulate the cost of leases and gossip in large clusters",
 		Long: `Simulate clusters in virtual time: how often nodes ask the leader for a lease, what raft sends for that, how many
-messages and bytes a node and the leader have to do with, and how long a revocation takes to reach every node by gossip.
-Beside each rate is what the formula of docs/performance.md gives. Nothing is sent anywhere.`,
+messages and bytes a node and the leader handle, and how long a revocation takes to reach every node by gossip.
+Each rate appears beside the value of its formula in docs/bench.md. Nothing is sent anywhere.`,
 		Example: "  deputy bench sim --nodes 10,100,1000 --revocations-per-second 5 --loss 0.01",
 		Args:    exactly(),
 	}
@@ -30,10 +30,10 @@ Beside each rate is what the formula of docs/performance.md gives. Nothing is se
 	flags := cmd.Flags()
 	flags.IntSliceVar(&o.Nodes, "nodes", bench.DefaultSimNodes(), "sizes of the clusters")
 	flags.DurationVar(&o.Duration, "duration", bench.DefaultSimDuration, "virtual time of each")
-	flags.DurationVar(&o.Latency, "latency", bench.DefaultSimLatency, "of the network, one way, on average")
+	flags.DurationVar(&o.Latency, "latency", bench.DefaultSimLatency, "average one-way network latency")
 	flags.Float64Var(&o.Loss, "loss", bench.DefaultSimLoss, "share of datagrams that are lost")
 	flags.Float64Var(&o.Revocations, "revocations-per-second", bench.DefaultSimRevocations, "in the whole cluster")
 	flags.DurationVar(&o.Commit, "commit", bench.DefaultSimCommit, "time of one commit of the log")
-	flags.Uint64Var(&o.Seed, "seed", 1, "of all that is drawn")
+	flags.Uint64Var(&o.Seed, "seed", 1, "seed of the random numbers")
 	return cmd
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,7 +16,7 @@ import (
 )
 
 // errRegressed is the failure of a comparison that went well and found something worse.
-var errRegressed = errors.New("something that was measured became worse")
+var errRegressed = errors.New("a measured figure became worse")
 
 func (a *app) benchCompare() *cobra.Command {
 	var base, fresh []string
@@ -22,7 +24,7 @@ func (a *app) benchCompare() *cobra.Command {
 	var o compare.Options
 	cmd := &cobra.Command{
 		Use:   "compare [BASE NEW...]",
-		Short: "Say whether a benchmark became better or worse, or is within noise",
+		Short: "Compare benchmark results and detect regressions",
 		Long: `Compare results that --json has written: each is a file, or a folder of files. With several runs a side, name
 them by --base and --new. Without those, the first is the base, and each of the others is compared with it.
 
@@ -31,11 +33,10 @@ A figure became better or worse where
   1. no run of one side lies between the least and the largest of the other, and
   2. the medians differ by more than --tolerance of the base's (errors: also by more than 0.01 % of the requests).
 
-Anything else is within noise. With one run a side the first half of the rule is no help: take three or more. Rates of
-ceilings tell what the machine did; they are shown, warned of, and never a regression.
+Anything else is within noise. Take three or more runs per side. Ceilings describe the machine: a change there gives
+a warning, never a regression. Different machines give a warning too.
 
-Invalid runs are refused. Runs of different workloads, or of an open and a closed load, can't be compared; those of
-different machines can, with a warning. Exit code 1 says that something became worse.`,
+The command refuses invalid runs, different workloads and different offered rates. A regression gives exit code 1.`,
 		Example: `  deputy bench compare before.json after.json
   deputy bench compare --base a1.json,a2.json,a3.json --new b1.json,b2.json,b3.json
   deputy bench compare --base runs/v1 --new runs/v2 --tolerance 3% --metric p99,share`,
@@ -63,11 +64,7 @@ different machines can, with a warning. Exit code 1 says that something became w
 		if len(args) == 0 {
 			return a.compareSides(base, [][]string{fresh}, o)
 		}
-		sides := make([][]string, 0, len(args)-1)
-		for _, name := range args[1:] {
-			sides = append(sides, []string{name})
-		}
-		return a.compareSides(args[:1], sides, o)
+		return a.compareSides(args[:1], slices.Collect(slices.Chunk(args[1:], 1)), o)
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&base, "base", nil, "files or folders of the runs before")
@@ -94,18 +91,10 @@ func (a *app) compareSides(base []string, sides [][]string, o compare.Options) e
 			return err
 		}
 		regressed = regressed || c.Regressed
-		switch a.output {
-		case formatJSON:
-			err = writeJSON(a.out, c)
-		case formatYAML:
-			err = writeYAML(a.out, c)
-		default:
-			if i > 0 {
-				fmt.Fprintln(a.out)
-			}
-			err = report.Comparison(a.out, c)
+		if i > 0 && a.output == formatTable {
+			fmt.Fprintln(a.out)
 		}
-		if err != nil {
+		if err := a.showBench(c, func(w io.Writer) error { return report.Comparison(w, c) }); err != nil {
 			return err
 		}
 	}
@@ -119,11 +108,8 @@ func (a *app) compareSides(base []string, sides [][]string, o compare.Options) e
 func parsePercent(text string) (float64, error) {
 	digits, percent := strings.CutSuffix(strings.TrimSpace(text), "%")
 	f, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
-	if err != nil {
-		return 0, err
-	}
 	if percent {
 		f /= 100
 	}
-	return f, nil
+	return f, err
 }

@@ -26,7 +26,7 @@ func benchFile(t *testing.T, folder, name string, rate float64, change func(*res
 	}
 	path := filepath.Join(folder, name)
 	require.NoError(t, os.MkdirAll(folder, 0o755))
-	require.NoError(t, r.WriteFile(path))
+	require.NoError(t, writeFile(path, r.Write))
 	return path
 }
 
@@ -60,7 +60,7 @@ func TestSidesMayBeFoldersOfRuns(t *testing.T) {
 
 	require.Equal(t, exitDone, got.code, "the ranges overlap")
 	require.Contains(t, got.out, "1,000/s (950/s–1,100/s)")
-	require.Contains(t, got.out, "3 runs")
+	require.Contains(t, got.out, "runs: 3")
 	require.Contains(t, got.out, "within noise")
 }
 
@@ -94,7 +94,7 @@ func TestReportShowsAResultAgain(t *testing.T) {
 	a, b := benchFile(t, dir, "a.json", 1000, nil), benchFile(t, dir, "b.json", 1200, nil)
 
 	require.Contains(t, deputy(t, "", "bench", "report", a).out, "mint, closed loop")
-	require.Contains(t, deputy(t, "", "bench", "report", a, b, "--combine").out, "1,100 (1,000–1,200)")
+	require.Contains(t, deputy(t, "", "bench", "report", a, b, "--combine").out, "1,100/s (1,000/s–1,200/s)")
 	require.Contains(t, deputy(t, "", "bench", "report", a, "--markdown").out, "    deputy bench mint --self\n")
 	require.Contains(t, deputy(t, "", "bench", "report", a, "-o", "json").out, `"version": 1`)
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -38,7 +37,7 @@ same load are put together: histograms are merged, rates and shares are the runs
 of a file, so that every figure there was printed by the command beside it.`,
 		Example: `  deputy bench report mint.json --html mint.html
   deputy bench report runs/ --combine
-  deputy bench report bin/bench --combine --markdown --into docs/performance.md`,
+  deputy bench report bin/bench --combine --markdown --into docs/performance-results.md`,
 		Args: func(_ *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
@@ -100,23 +99,22 @@ of a file, so that every figure there was printed by the command beside it.`,
 
 func (a *app) showResults(results []*result.Result) error {
 	for i, r := range results {
-		var err error
-		switch a.output {
-		case formatJSON:
-			err = r.Write(a.out)
-		case formatYAML:
-			err = writeYAML(a.out, r)
-		default:
-			if i > 0 {
-				fmt.Fprintln(a.out)
-			}
-			err = report.Table(a.out, r)
+		if i > 0 && a.output == formatTable {
+			fmt.Fprintln(a.out)
 		}
-		if err != nil {
+		if err := a.showBench(r, func(w io.Writer) error { return report.Table(w, r) }); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// showBench writes v in the selected format. A report draws its own tables.
+func (a *app) showBench(v any, table func(io.Writer) error) error {
+	if a.output == formatTable {
+		return table(a.out)
+	}
+	return a.show(v, nil)
 }
 
 // writePage writes a result as HTML to a file, which it replaces.
@@ -133,9 +131,7 @@ func writeFile(name string, write func(io.Writer) error) error {
 	return os.WriteFile(name, text.Bytes(), 0o644)
 }
 
-var errNoMarks = errors.New("it has no place for figures")
-
-// figuresInto replaces what stands between the marks of a file.
+// figuresInto replaces the text between the marks of a file.
 func figuresInto(name string, level int, results []*result.Result) error {
 	old, err := os.ReadFile(name)
 	if err != nil {
@@ -144,16 +140,11 @@ func figuresInto(name string, level int, results []*result.Result) error {
 	before, rest, begun := strings.Cut(string(old), figuresBegin+"\n")
 	_, after, ended := strings.Cut(rest, figuresEnd)
 	if !begun || !ended {
-		return fmt.Errorf("%s: %w: put the lines %q and %q where they are to go", name, errNoMarks, figuresBegin, figuresEnd)
+		return fmt.Errorf("%s has no place for figures; add the lines %q and %q", name, figuresBegin, figuresEnd)
 	}
 	return writeFile(name, func(w io.Writer) error {
-		if _, err := io.WriteString(w, before+figuresBegin+"\n\n"); err != nil {
-			return err
-		}
-		if err := report.Markdown(w, level, results...); err != nil {
-			return err
-		}
-		_, err := io.WriteString(w, "\n"+figuresEnd+after)
-		return err
+		fmt.Fprint(w, before+figuresBegin+"\n\n") // w is a buffer
+		defer fmt.Fprint(w, "\n"+figuresEnd+after)
+		return report.Markdown(w, level, results...)
 	})
 }

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,9 +49,12 @@ func (a *app) measure(cmd *cobra.Command, require *bool, act func(context.Contex
 			return err
 		}
 		a.started = true
-		progress := a.progress()
+		var progress *report.Progress
+		if a.output == formatTable {
+			progress = report.NewProgress(a.err, terminalWidth(a.err), time.Now)
+		}
 		begun := a.now()
-		found, err := act(cmd.Context(), progress, a.messages(progress))
+		found, err := act(cmd.Context(), progress, slog.New(slog.NewTextHandler(progress.Or(a.err), nil)))
 		progress.Done()
 		if found.result == nil {
 			return err
@@ -69,44 +73,25 @@ func (a *app) stamp(r *result.Result, begun time.Time) {
 	r.Command = append(scheduler(&r.Environment), commandOf(a.args)...)
 	r.Started, r.Seconds = begun, a.now().Sub(begun).Seconds()
 	r.Environment.Version = version()
-	if r.Environment.Commit == "" {
-		r.Environment.Commit = buildCommit
-	}
-	if r.Runs == 0 {
-		r.Runs = 1
-	}
+	r.Environment.Commit = cmp.Or(r.Environment.Commit, buildCommit)
 }
 
-// scheduler is what a command line begins with that has the run scheduled in another way than is usual: without it the
-// same command finds other figures. It is empty where chrt(1) can't do that by policy and priority alone.
+// scheduler returns the chrt(1) prefix that reproduces the run's scheduling. It is empty for the default policy, and
+// if policy and priority are not enough, as with a nice value.
 func scheduler(e *result.Environment) []string {
 	policy, priority, _ := strings.Cut(e.Policy(), " ")
-	if e.Policy() == result.OrdinaryScheduling || !slices.Contains([]string{"rr", "fifo", "batch", "idle"}, policy) {
-		return nil
-	}
-	if _, err := strconv.Atoi(priority); err != nil { // a nice value as well
+	if _, err := strconv.Atoi(priority); err != nil || !slices.Contains([]string{"rr", "fifo", "batch", "idle"}, policy) {
 		return nil
 	}
 	return []string{"chrt", "--" + policy, priority}
 }
 
-// commandOf is the command line without what must not be kept: a password in a URL. Tokens are never on it.
+// commandOf returns the command line without the passwords of its URLs. It never contains tokens.
 func commandOf(args []string) []string {
+	password := regexp.MustCompile(`(//[^/:]*):[^/]*@`)
 	command := []string{"deputy"}
 	for _, arg := range args {
-		parts := strings.Split(arg, ",")
-		for i, part := range parts {
-			name, address, ok := strings.Cut(part, "=")
-			if !ok || !strings.HasPrefix(name, "--") {
-				name, address = "", part
-			} else {
-				name += "="
-			}
-			if u, err := url.Parse(address); err == nil && u.User != nil {
-				parts[i] = name + u.Redacted()
-			}
-		}
-		command = append(command, strings.Join(parts, ","))
+		command = append(command, password.ReplaceAllString(arg, "$1:xxxxx@"))
 	}
 	return command
 }
@@ -154,7 +139,7 @@ func (f *resultFiles) time(r *result.Result) (err error) {
 func (f *resultFiles) write(r *result.Result) error {
 	var err error
 	if f.json != "" {
-		err = r.WriteFile(f.json)
+		err = writeFile(f.json, r.Write)
 	}
 	if f.html != "" {
 		err = errors.Join(err, writePage(f.html, r))
@@ -162,51 +147,32 @@ func (f *resultFiles) write(r *result.Result) error {
 	return err
 }
 
-// met reports whether a valid run was asked for something, and found all of it.
+// met reports whether the run is valid, has at least one target, and met all of its targets.
 func met(r *result.Result) bool {
-	asked, kept := 0, 0
-	for i := range r.Subjects {
-		for _, share := range r.Subjects[i].Shares {
+	var targets []bool
+	for _, s := range r.Subjects {
+		for _, share := range s.Shares {
 			if share.Met != nil {
-				asked++
-				if *share.Met {
-					kept++
-				}
+				targets = append(targets, *share.Met)
 			}
 		}
 	}
 	if r.SLO != nil {
-		asked++
-		if r.SLO.Met {
-			kept++
-		}
+		targets = append(targets, r.SLO.Met)
 	}
-	return r.Verdict.Valid && asked > 0 && kept == asked
-}
-
-// progress shows how a run stands, unless the output is for a machine.
-func (a *app) progress() *report.Progress {
-	if a.output == formatJSON {
-		return nil
-	}
-	return report.NewProgress(a.err, terminalWidth(a.err), time.Now)
-}
-
-// messages is where a run logs to: above its progress, if that is shown.
-func (a *app) messages(p *report.Progress) *slog.Logger {
-	return slog.New(slog.NewTextHandler(p.Or(a.err), nil))
+	return r.Verdict.Valid && len(targets) > 0 && !slices.Contains(targets, false)
 }
 
 // Failures of a run that ended as it should.
 var (
-	errInvalid = errors.New("the run is INVALID: its figures are the generator's, not the servers'")
+	errInvalid = errors.New("the run is INVALID")
 	errWrong   = errors.New("wrong answers were given")
 )
 
 // invalidRun is the failure of a run whose figures are not to be quoted, or that found wrong answers.
 func invalidRun(r *result.Result) error {
 	if !r.Verdict.Valid {
-		return errInvalid
+		return fmt.Errorf("%w: %s", errInvalid, strings.Join(r.Verdict.Reasons, "; "))
 	}
 	for i := range r.Subjects {
 		if n := r.Subjects[i].Wrong(); n > 0 {
