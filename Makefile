@@ -35,7 +35,7 @@ SIM_SEED      ?= $(shell date +%s)
 CHAINS ?= 100000
 
 # Packages whose promise is about several goroutines or several nodes at once.
-CONCURRENT := ./revocation/... ./proofs/... ./tokens/... ./fsm/... ./cluster/... ./api/... ./server/...
+CONCURRENT := ./revocation/... ./proofs/... ./tokens/... ./fsm/... ./cluster/... ./api/... ./node/... ./server/...
 
 # The go command stamps nothing in a second worktree of a repository.
 COMMIT := $(shell git rev-parse --short=12 HEAD 2>/dev/null | tr -d '\n' && (git diff --quiet HEAD 2>/dev/null || echo +changes))

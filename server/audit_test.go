@@ -54,6 +54,9 @@ func TestTrailOfAClusterIsReadFromAnyNode(t *testing.T) {
 	c.AwaitVoters(3)
 	application, agent := auditCast(t, c)
 	at := func(i int) *client.Client {
+		// Records of two nodes have no order within one millisecond, so each request gets its own.
+		last := time.Now().UnixMilli()
+		eventually(t, "the next millisecond", func() bool { return time.Now().UnixMilli() > last })
 		cl := c.Client(i)
 		cl.Observe(c.Node(0).View().Index())
 		return cl
@@ -68,7 +71,7 @@ func TestTrailOfAClusterIsReadFromAnyNode(t *testing.T) {
 	require.NoError(t, err)
 	_, err = at(1).MintToken(t.Context(), agent, client.TokenOptions{Scopes: []string{"ledger.write"}})
 	require.Error(t, err)
-	_, err = at(2).EndSession(t.Context(), token.SessionID, "done")
+	_, err = at(2).EndSession(t.Context(), token.SessionID, "<done> & gone") // JSON encoders like to escape these
 	require.NoError(t, err)
 
 	for i := range 3 {

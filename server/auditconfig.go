@@ -1,11 +1,11 @@
 package server
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"net"
 	"os"
-	"strings"
+	"time"
 
 	"github.com/deputy-id/deputy/api"
 	"github.com/deputy-id/deputy/audit"
@@ -73,7 +73,6 @@ const (
 	maxAuditRetentionMiB      = 1 << 24
 	maxAuditCheckpointSeconds = 3600
 	maxAuditSinks             = 16
-	maxSecretFile             = 4 << 10
 )
 
 func defaultAudit() AuditConfig {
@@ -156,7 +155,7 @@ func (s *AuditSinkConfig) validate(bad func(key, format string, args ...any)) {
 }
 
 // open makes the sink for a node.
-func (s *AuditSinkConfig) open(node *Server) (audit.Sink, error) {
+func (s *AuditSinkConfig) open(server *Server) (audit.Sink, error) {
 	switch s.Type {
 	case sinkFile:
 		return audit.NewFileSink(s.Path), nil
@@ -165,7 +164,7 @@ func (s *AuditSinkConfig) open(node *Server) (audit.Sink, error) {
 	case sinkSyslog:
 		o := audit.SyslogOptions{Address: s.Address, Facility: s.Facility, App: s.App, Enterprise: s.PEN}
 		if s.TLS {
-			files, err := node.openTLS("audit.sinks/"+s.Name, tlsPaths{ca: s.CAFile, cert: s.CertFile, key: s.KeyFile})
+			files, err := server.openTLS("audit.sinks/"+s.Name, tlsPaths{ca: s.CAFile, cert: s.CertFile, key: s.KeyFile})
 			if err != nil {
 				return nil, err
 			}
@@ -173,28 +172,41 @@ func (s *AuditSinkConfig) open(node *Server) (audit.Sink, error) {
 		}
 		return audit.NewSyslogSink(o)
 	}
-	secret, err := s.secret()
+	secret, err := readSecret(s.SecretFile)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("secret_file: %w", err)
 	}
-	return newWebhookSink(node.outbound, s.Name, s.URL, secret)
+	return newWebhookSink(server.outbound, s.Name, s.URL, secret)
 }
 
-func (s *AuditSinkConfig) secret() (outbound.Secret, error) {
-	info, err := os.Stat(s.SecretFile)
-	if err != nil {
-		return "", fmt.Errorf("secret_file: %w", err)
+// newWebhookSink makes a sink that posts with the one client that may, signed as all webhooks are.
+func newWebhookSink(client *outbound.Client, name, url string, secret outbound.Secret) (audit.Sink, error) {
+	if err := client.CheckURL(url); err != nil {
+		return nil, fmt.Errorf("url: %w", err)
 	}
-	if info.Size() > maxSecretFile {
-		return "", fmt.Errorf("secret_file: %s has %d bytes; a secret has at most %d", s.SecretFile, info.Size(), maxSecretFile)
+	target := outbound.Target{ID: name, URL: url, Secrets: []outbound.Secret{secret}}
+	return audit.NewWebhookSink(func(ctx context.Context, id string, body []byte) error {
+		return client.Deliver(ctx, target, outbound.Delivery{ID: id, Body: body})
+	})
+}
+
+// auditOptions translates the configuration and makes the sinks.
+func (s *Server) auditOptions() (audit.Options, error) {
+	c := &s.config.Audit
+	o := audit.Options{
+		Sync: audit.SyncBackground, Full: audit.Full(c.Full), SegmentBytes: int64(c.SegmentMiB) * mebibyte,
+		RetainAge: time.Duration(c.RetentionDays) * 24 * time.Hour, RetainBytes: int64(c.RetentionMiB) * mebibyte,
+		CheckpointEvery: time.Duration(c.CheckpointSeconds) * time.Second,
 	}
-	text, err := os.ReadFile(s.SecretFile)
-	if err != nil {
-		return "", fmt.Errorf("secret_file: %w", err)
+	if c.Sync == string(audit.SyncAlways) {
+		o.Sync = audit.SyncAlways
 	}
-	secret := strings.TrimSpace(string(text))
-	if len(secret) < outbound.MinSecret {
-		return "", errors.New("secret_file: the secret of a webhook has at least " + fmt.Sprint(outbound.MinSecret) + " characters")
+	for i, config := range c.Sinks {
+		sink, err := config.open(s)
+		if err != nil {
+			return o, fmt.Errorf("audit.sinks/%d: %w", i, err)
+		}
+		o.Sinks = append(o.Sinks, audit.SinkOptions{Name: config.Name, Sink: sink, Batch: config.Batch, FromNow: config.FromNow})
 	}
-	return outbound.Secret(secret), nil
+	return o, nil
 }

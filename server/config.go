@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -113,6 +112,8 @@ type DiskConfig struct {
 	// leads, refuses other writes, and below a quarter of it the process ends. 0: none is kept.
 	ReserveMiB int `yaml:"reserve_mib"`
 }
+
+const mebibyte = 1 << 20
 
 // Bounds of DiskConfig.
 const (
@@ -274,5 +275,3 @@ func redactAttr(_ []string, a slog.Attr) slog.Attr {
 	}
 	return a
 }
-
-func (c *Config) path(name string) string { return filepath.Join(c.DataDir, name) }

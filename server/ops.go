@@ -2,11 +2,17 @@ package server
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/pprof"
+	"runtime"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/deputy-id/deputy/identity"
 )
 
 // opsServer serves operators on a listener of its own: metrics, health and profiles. It speaks net/http as
@@ -47,11 +53,12 @@ type readiness struct {
 
 // serveReady answers 200 while this node may mint and introspect, else 503 with the reason.
 func (s *Server) serveReady(w http.ResponseWriter, _ *http.Request) {
+	lease := s.node.LeaseState()
 	state := readiness{
-		Node: s.config.NodeID, AppliedIndex: s.fsm.Applied(), LeaseMillis: s.lease.Remaining().Milliseconds(),
-		LeaseAge: s.lease.State().Age.Milliseconds(),
+		Node: s.config.NodeID, AppliedIndex: s.node.View().Index(), LeaseMillis: lease.Remaining.Milliseconds(),
+		LeaseAge: lease.Age.Milliseconds(),
 	}
-	if leader, ok := s.node.Leader(); ok {
+	if leader, ok := s.node.Cluster().Leader(); ok {
 		state.Leader = leader.ID
 	}
 	err := s.ready()
@@ -60,9 +67,42 @@ func (s *Server) serveReady(w http.ResponseWriter, _ *http.Request) {
 	if err != nil {
 		state.Reason = err.Error()
 		w.WriteHeader(http.StatusServiceUnavailable)
-	} else if why := s.fsm.View().Closed(); why != "" {
+	} else if why := s.node.View().Closed(); why != "" {
 		// Of the whole cluster, so it would help nobody to go elsewhere, and the operator has to get in.
 		state.Reason = "minting is closed: " + why
 	}
 	_ = json.NewEncoder(w).Encode(state)
+}
+
+// ready is what /readyz asks: may this node speak, and does it mint. What decides is what each mint asks as well.
+func (s *Server) ready() error {
+	if err := s.node.Ready(); err != nil {
+		return err
+	}
+	err := s.api.MayMint(s.node.View())
+	switch identity.CodeOf(err) {
+	case identity.CodeMintingClosed:
+		return nil // everywhere: another node would help nobody, and the operator has to get in
+	case identity.CodeDraining:
+		return identity.Errorf(identity.CodeDraining, "draining") // the word that scripts look for
+	case identity.CodeAuditUnavailable:
+		return errors.Unwrap(err) // clients are not told the cause, operators are
+	}
+	return err
+}
+
+func (s *Server) exposeState() {
+	factory := promauto.With(s.registry)
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "deputy_ready",
+		Help: "1 while this node mints and introspects, as /readyz says.",
+	}, func() float64 {
+		if s.ready() != nil {
+			return 0
+		}
+		return 1
+	})
+	factory.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "deputy_build_info", Help: "Always 1; the labels say which build this is.",
+	}, []string{"version", "go_version"}).WithLabelValues(s.version, runtime.Version()).Set(1)
 }

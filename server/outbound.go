@@ -1,9 +1,11 @@
 package server
 
 import (
+	"bytes"
 	"crypto/x509"
 	"fmt"
 	"net/netip"
+	"os"
 
 	"github.com/deputy-id/deputy/outbound"
 	"github.com/deputy-id/deputy/proofs"
@@ -30,7 +32,10 @@ func (s *Server) openOutbound() (err error) {
 	if s.outbound, err = outbound.New(o); err != nil {
 		return fmt.Errorf("outbound: %w", err)
 	}
-	s.closers = append(s.closers, closer(s.outbound.Close))
+	s.closers = append(s.closers, func() error {
+		s.outbound.Close()
+		return nil
+	})
 	s.remoteKeys, err = outbound.NewKeySource(outbound.KeySourceOptions[*proofs.Keys]{
 		Client: s.outbound, Parse: proofs.ParsePublishedKeys, Clock: s.clock, Logger: s.logger, Registerer: s.registry,
 	})
@@ -40,10 +45,46 @@ func (s *Server) openOutbound() (err error) {
 	return s.openWebhooks()
 }
 
-// closer is a Close that can't fail.
-type closer func()
-
-func (c closer) Close() error {
-	c()
+// openWebhooks makes the sender of events, and configures the receivers.
+func (s *Server) openWebhooks() (err error) {
+	s.webhooks, err = outbound.NewWebhooks(outbound.WebhooksOptions{Sender: s.outbound, Clock: s.clock, Logger: s.logger, Registerer: s.registry})
+	if err != nil {
+		return fmt.Errorf("outbound: %w", err)
+	}
+	targets := make([]outbound.Target, len(s.config.Approvals.Webhooks))
+	for i, w := range s.config.Approvals.Webhooks {
+		targets[i] = outbound.Target{ID: fmt.Sprintf("approvals-%d", i), URL: w.URL}
+		s.approvalTargets = append(s.approvalTargets, targets[i].ID)
+		for _, file := range []string{w.SecretFile, w.OldSecretFile} {
+			if file == "" {
+				continue
+			}
+			secret, err := readSecret(file)
+			if err != nil {
+				return fmt.Errorf("approvals.webhooks/%d: %w", i, err)
+			}
+			targets[i].Secrets = append(targets[i].Secrets, secret)
+		}
+	}
+	if err := s.webhooks.Configure(targets); err != nil {
+		return fmt.Errorf("approvals.webhooks: %w", err)
+	}
 	return nil
+}
+
+const maxSecretFile = 4 << 10
+
+// readSecret reads a webhook's secret from its file, without surrounding space.
+func readSecret(path string) (outbound.Secret, error) {
+	if info, err := os.Stat(path); err == nil && info.Size() > maxSecretFile {
+		return "", fmt.Errorf("%s has %d bytes; a secret has at most %d", path, info.Size(), maxSecretFile)
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("reading the secret: %w", err)
+	}
+	if text = bytes.TrimSpace(text); len(text) < outbound.MinSecret {
+		return "", fmt.Errorf("the secret in %s is too short; it needs at least %d characters", path, outbound.MinSecret)
+	}
+	return outbound.Secret(text), nil
 }

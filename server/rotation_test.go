@@ -281,11 +281,8 @@ func TestGossipRotationIsFinishedByAnotherLeader(t *testing.T) {
 
 func TestGossipRotationPassesOverAMemberThatDoesNotAnswer(t *testing.T) {
 	t.Parallel()
-	c := testcluster.New(t, 3)
+	c := testcluster.NewWith(t, 3, func(o *server.Options) { o.GossipStepWait = 300 * time.Millisecond })
 	c.AwaitVoters(3)
-	for node := range 3 {
-		c.Node(node).WaitLessForGossipKeys(300 * time.Millisecond)
-	}
 	key := c.Node(0).GossipKeys()[0]
 	c.Stop(2)
 	_, err := c.Client(0).RotateGossipKey(t.Context())

@@ -8,11 +8,6 @@ import (
 	"net/http"
 )
 
-// diskFailed ends the node: one that leads with a stuck disk, or is wrong about its log, is worse than none.
-func (s *Server) diskFailed(err error) {
-	s.cancel(fmt.Errorf("the disk of %s: %w", s.config.DataDir, err))
-}
-
 // Stop takes the node down: no new requests, the ones under way finish, leadership moves on, stores close.
 // It may be called more than once, and after a failed Start.
 func (s *Server) Stop(ctx context.Context) error {
@@ -26,11 +21,11 @@ func (s *Server) Stop(ctx context.Context) error {
 		failures = append(failures, fmt.Errorf("finishing requests: %w", err))
 	}
 	// While the others can still be told where it ended. Nobody is answered any more.
-	if err := s.audit.end(); err != nil {
+	if err := s.node.CloseAudit(); err != nil {
 		failures = append(failures, fmt.Errorf("closing the audit log: %w", err))
 	}
 	s.cancel(errors.New("the server is stopping"))
-	if err := s.node.Stop(ctx); err != nil {
+	if err := s.node.Cluster().Stop(ctx); err != nil {
 		failures = append(failures, fmt.Errorf("leaving the cluster port: %w", err))
 	}
 	if err := s.opsHTTP.Shutdown(ctx); err != nil {
@@ -59,7 +54,7 @@ func (s *Server) Wait(ctx context.Context) error {
 func (s *Server) close() error {
 	var failures []error
 	for i := len(s.closers) - 1; i >= 0; i-- {
-		if err := s.closers[i].Close(); err != nil && !errors.Is(err, net.ErrClosed) {
+		if err := s.closers[i](); err != nil && !errors.Is(err, net.ErrClosed) {
 			failures = append(failures, err)
 		}
 	}

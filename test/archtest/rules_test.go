@@ -131,8 +131,13 @@ var layers = []layer{
 		reason:    "a client is linked into other people's programs; it must not bring raft, a database or an HTTP server",
 	},
 	{
+		dir:       "node",
+		mayImport: []string{"identity", "revocation", "policy", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api", "api/wire", "internal/privatefile"},
+		reason:    "the protocols between members implement the ports of api; they know neither its handlers nor the configuration file",
+	},
+	{
 		dir:       "server",
-		mayImport: []string{"identity", "revocation", "policy", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "api/wire", "client", "internal/privatefile", "internal/machine"},
+		mayImport: []string{"identity", "policy", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine"},
 		reason:    "the composition root may hold everything below it and nothing above",
 	},
 	{

@@ -65,18 +65,18 @@ var table = []mutant{
 	},
 	{
 		name: "acknowledgement of a deny counted as fence",
-		file: "server/fence.go",
+		file: "node/fence.go",
 		edits: []edit{
 			{"Expires: identity.Instant(e.Expires)}", "Expires: identity.Instant(e.Expires), Provisional: true}"},
-			{"	if err := s.fsm.WaitApplied(ctx, f.Index); err != nil {\n		return nil, err\n	}\n", ""},
+			{"	if err := n.fsm.WaitApplied(ctx, f.Index); err != nil {\n		return nil, err\n	}\n", ""},
 		},
-		suites: []suite{unit("./server", "TestFenceForAStateIsNotAcknowledgedBeforeThatStateIsServed")},
+		suites: []suite{unit("./node", "TestFenceForAStateIsNotAcknowledgedBeforeThatStateIsServed")},
 	},
 	{
 		name: "remove without waiting for the lease",
-		file: "server/removal.go",
+		file: "node/removal.go",
 		edits: []edit{{
-			"	if err := s.silence(ctx, id, barred.Index); err != nil {\n		return nil, 0, err\n	}\n",
+			"	if err := n.silence(ctx, id, barred.Index); err != nil {\n		return nil, 0, err\n	}\n",
 			"	_ = barred\n",
 		}},
 		suites: []suite{unit("./server", "TestRemovalWaitsForTheLeaseOfASilentNode")},

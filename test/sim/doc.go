@@ -4,7 +4,7 @@
 //
 // What is real: fsm.FSM, cluster.Lease, cluster.Ticks, cluster.Grants, cluster.Fences, revocation.Set,
 // policy.Engine, tokens.Minter and tokens.Verifier, and raft itself. What is mirrored, as small as it could be
-// kept, is what package server wires them with: node.go says of each piece which function of server it stands
+// kept, is what package node wires them with: node.go says of each piece which function of node it stands
 // for. What is not here at all: TCP, TLS, memberlist, HTTP, boltdb; tests over real binaries have those.
 //
 // A schedule is the faults that one seed gives. Raft draws its election timeouts from a source of its own, so

@@ -326,7 +326,7 @@ func (l *lab) join() {
 // joinWait bounds the wait for a place in the configuration; it takes a leader, and so outlasts the faults.
 const joinWait = 40 * time.Second
 
-// remove takes a node out as server.clusterAdmin.RemoveMember does.
+// remove takes a node out as node.Node.RemoveMember does.
 func (l *lab) remove() {
 	end, ok := l.changing()
 	if !ok {

@@ -9,7 +9,7 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// newFences mirrors server.Server.newFences.
+// newFences mirrors node.Node.newFences.
 func (n *node) newFences() *cluster.Fences {
 	return cluster.NewFences(cluster.FenceOptions{
 		Self: n.id,
@@ -40,7 +40,7 @@ func (n *node) newFences() *cluster.Fences {
 	})
 }
 
-// raise mirrors server.Server.raise.
+// raise mirrors node.Node.raise.
 func (n *node) raise(ctx context.Context, f fenceRequest, members ...string) (cluster.FenceReport, error) {
 	if err := n.fsm.WaitApplied(ctx, f.index); err != nil {
 		return cluster.FenceReport{}, err
@@ -55,7 +55,7 @@ func (n *node) raise(ctx context.Context, f fenceRequest, members ...string) (cl
 	return n.fences.Raise(ctx, f.index, payload)
 }
 
-// serveFence mirrors server.Server.serveFence and yieldIfBarred.
+// serveFence mirrors node.Node.serveFence and yieldIfBarred.
 func (n *node) serveFence(ctx context.Context, f fenceRequest) error {
 	for _, e := range f.entries {
 		n.revoked.Add(e)

@@ -12,7 +12,7 @@ import (
 	"github.com/deputy-id/deputy/revocation"
 )
 
-// newClockGuard mirrors server.Server.newClockGuard.
+// newClockGuard mirrors node.Node.newClockGuard.
 func (n *node) newClockGuard() *cluster.ClockGuard {
 	return cluster.NewClockGuard(cluster.ClockOptions{
 		Agreed: func() time.Time { return n.fsm.View().Time().Time() },
@@ -36,7 +36,7 @@ func (n *node) newClockGuard() *cluster.ClockGuard {
 	})
 }
 
-// yieldLeadership mirrors server.Server.yieldLeadership, as far as clocks are concerned.
+// yieldLeadership mirrors node.Node.yieldLeadership, as far as clocks are concerned.
 func (n *node) yieldLeadership(ctx context.Context) {
 	ticker := time.NewTicker(yieldEvery)
 	defer ticker.Stop()
@@ -55,7 +55,7 @@ func (n *node) yieldLeadership(ctx context.Context) {
 
 const yieldEvery = 500 * time.Millisecond
 
-// denials mirrors server.denials, without its limits and counters: what is denied is provisional in every set that
+// denials mirrors node.denials, without its limits and counters: what is denied is provisional in every set that
 // can be reached, and said again until the outcome of the commit is known.
 type denials struct {
 	node *node

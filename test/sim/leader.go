@@ -18,7 +18,7 @@ func (n *node) leadsIn() (term uint64, ok bool) {
 	return term, n.raft.State() == raft.Leader && n.raft.CurrentTerm() == term
 }
 
-// leads mirrors server.proposer.IsLeader and settle.
+// leads mirrors node.proposer.IsLeader and settle.
 func (n *node) leads() bool {
 	term, leads := n.leadsIn()
 	if !leads {
@@ -66,7 +66,7 @@ func (n *node) callLeader(ctx context.Context, request any) (any, error) {
 	return n.port.call(ctx, string(leader), request)
 }
 
-// propose mirrors server.proposer.Propose and cluster.Node.propose. The command's time is stamped here.
+// propose mirrors node.proposer.Propose and cluster.Node.propose. The command's time is stamped here.
 func (n *node) propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if n.raft.State() != raft.Leader {
 		return fsm.Result{}, errNotLeading
@@ -116,7 +116,7 @@ func (n *node) hand(command []byte) (raft.ApplyFuture, bool) {
 	return n.raft.Apply(command, time.Second), true
 }
 
-// commit mirrors server.proposer.commit.
+// commit mirrors node.proposer.commit.
 func (n *node) commit(ctx context.Context, body fsm.Body) (fsm.Result, error) {
 	r, err := n.propose(ctx, fsm.Command{ID: n.lab.commandID(), By: n.id, Body: body})
 	if err == nil && r.Err != nil {
@@ -135,7 +135,7 @@ func (n *node) tick(ctx context.Context) (uint64, error) {
 	return r.Index, err
 }
 
-// serveTick mirrors server.Server.serveTick.
+// serveTick mirrors node.Node.serveTick.
 func (n *node) serveTick(ctx context.Context, from string) (any, error) {
 	term, leads := n.leadsIn()
 	if !leads || !n.leads() {
@@ -155,7 +155,7 @@ func (n *node) isMember(id string) bool {
 	return ok && m.Removed.IsZero()
 }
 
-// leaseOptions mirrors server.Server.leaseOptions.
+// leaseOptions mirrors node.Node.leaseOptions.
 func (n *node) leaseOptions() cluster.LeaseOptions {
 	return cluster.LeaseOptions{
 		Changed: n.fsm.Changed,

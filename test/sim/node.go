@@ -38,7 +38,7 @@ func (m *machine) running() *node {
 	return m.node
 }
 
-// node is one process: the parts that package server wires, wired the same way.
+// node is one process: the parts that package node wires, wired the same way.
 type node struct {
 	*machine
 	lab       *lab
@@ -115,7 +115,7 @@ func (l *lab) start(m *machine) (*node, error) {
 	return n, nil
 }
 
-// newTokens mirrors the second half of server.Server.wire.
+// newTokens mirrors node.Node.openTokens.
 func (n *node) newTokens() (err error) {
 	issuer := func() string { return n.fsm.View().Settings().Issuer }
 	cache := tokens.NewCache(cachedTokens)
@@ -183,7 +183,7 @@ type (
 	}
 	denyRequest  struct{ handles []identity.Handle }
 	clockRequest struct{}
-	// writeRequest is server.Server.ServeForwarded: the leader commits, and raises a fence where one is asked for.
+	// writeRequest is api.API.ServeForwarded: the leader commits, and raises a fence where one is asked for.
 	writeRequest struct {
 		command fsm.Command
 		fence   bool
@@ -194,7 +194,7 @@ type (
 	}
 )
 
-// serve mirrors server.Server.handlers.
+// serve mirrors node.Node.serveMethods.
 func (n *node) serve(ctx context.Context, from string, request any) (any, error) {
 	select {
 	case <-n.up:
@@ -219,7 +219,7 @@ func (n *node) serve(ctx context.Context, from string, request any) (any, error)
 	return nil, fmt.Errorf("BUG: a request of type %T", request)
 }
 
-// announceKey mirrors server.Server.publishKey: the key signs once its public half is in the log and applied here.
+// announceKey mirrors node.Node.publishKey: the key signs once its public half is in the log and applied here.
 func (n *node) announceKey(ctx context.Context) {
 	retry := time.NewTicker(100 * time.Millisecond)
 	defer retry.Stop()
@@ -243,7 +243,7 @@ func (n *node) announceKey(ctx context.Context) {
 	}
 }
 
-// keyring mirrors server.keyrings.
+// keyring mirrors node.Node.publicKeys.
 type keyring struct {
 	mu       sync.Mutex
 	revision uint64

@@ -10,14 +10,14 @@ import (
 	"github.com/deputy-id/deputy/fsm"
 )
 
-// removeBy mirrors server.clusterAdmin.RemoveMember at one leader: no more leases, silence, out of the
+// removeBy mirrors node.Node.RemoveMember at one leader: no more leases, silence, out of the
 // configuration, out of the table. It may be repeated, at any leader, and reports whether the member is out.
 func (l *lab) removeBy(n *node, id string) bool {
 	switch {
 	case n == nil:
 		return false
 	case n.id == id:
-		_ = n.raft.LeadershipTransfer().Error() // server.stepAside: the next leader is asked again
+		_ = n.raft.LeadershipTransfer().Error() // node.stepAside: the next leader is asked again
 		return false
 	}
 	ctx, cancel := context.WithTimeout(n.port.ctx, clientWait)
@@ -41,7 +41,7 @@ func (l *lab) removeBy(n *node, id string) bool {
 	return true
 }
 
-// silence mirrors server.Server.silence.
+// silence mirrors node.Node.silence.
 func (n *node) silence(ctx context.Context, id string, index uint64) (cluster.FenceReport, error) {
 	bound := n.fsm.View().LeaseBound()
 	ctx, cancel := context.WithTimeout(ctx, bound+cluster.LeaseDrift(bound)+5*time.Second)
