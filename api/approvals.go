@@ -15,7 +15,7 @@ func ApprovalDenied(a *identity.Approval) *identity.Error {
 		note = ": " + a.Note
 	}
 	return identity.Errorf(identity.CodeApprovalDenied, "%s has denied approval %s%s", a.DecidedBy, a.ID, note).WithApproval(a.ID).
-		WithHint("the answer stands until %s; ask for something else, or talk to them", a.Expires)
+		WithHint("the decision holds until %s; ask for something else, or talk to them", a.Expires)
 }
 
 // WhyNotNamed tells what is wrong with the approval that the request names, "" where it names none or the right one.
@@ -111,7 +111,7 @@ func AfterSpending(approval *identity.Approval, err error) error {
 
 const ApprovalsPath = "/api/v1/approvals"
 
-// MayAsk wants that the caller may ask in the agent's name: the agent itself, whoever may run it, or, of a tool call, the
+// MayAsk checks that the caller may ask in the agent's name: the agent itself, a runtime that may run it, or, of a tool call, the
 // application that is called, about agents that are assigned to it. Whether another agent is there it does not tell.
 func (c *Call) MayAsk(agent string, kind identity.ApprovalKind, application string) error {
 	switch {

@@ -77,7 +77,7 @@ func morePressing(before, refusal error) error {
 	return refusal
 }
 
-// candidate is somebody of the asserted name, with what they may prove themselves by.
+// candidate is a client with the asserted name, and its credentials.
 type candidate struct {
 	who         caller
 	credentials []identity.Credential
@@ -139,7 +139,7 @@ func (a *API) useAssertion(c *Call) error {
 	case proofs.Full:
 		return UsesFull()
 	}
-	return identity.Errorf(identity.CodeNotFresh, "too few nodes answer to tell whether the client assertion was used before").
+	return identity.Errorf(identity.CodeNotFresh, "too few nodes answer to determine whether the client assertion was used before").
 		WithHint("sign a new one and try again in a second, or ask another node")
 }
 

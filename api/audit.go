@@ -39,7 +39,7 @@ type auditDraft struct {
 	Approval string
 	Claims   *tokens.Claims // of the token that the request is about
 	handles  []identity.Handle
-	Recorded bool // it is recorded, by whoever served it
+	Recorded bool // the handler has written the record
 
 	statement string // the reason that the body gives, where the handler has read it
 	stated    bool
@@ -119,13 +119,13 @@ func (a *API) NoteUnrecorded(c *Call, err error) {
 // withoutAudit is the refusal of what can't be recorded.
 func withoutAudit(err error) error {
 	return identity.Errorf(identity.CodeAuditUnavailable, "this node can't write its audit log, and answers nothing that it can't record").
-		WithHint("ask another node; the log of this one says what is wrong").WithCause(err)
+		WithHint("ask another node; this node's log has the cause").WithCause(err)
 }
 
 // recordOutcome records what came of a request, if that was a decision, and returns what to answer.
 func (a *API) recordOutcome(c *Call, refusal error) error {
 	if c.origin != nil || c.route.Kind == KindPublic {
-		return refusal // the node that was asked records it; nothing is decided of whoever reads what is public
+		return refusal // the node that was asked records it; a public read decides nothing
 	}
 	code := c.outcome.refusal()
 	if refusal != nil {
@@ -166,7 +166,7 @@ func (c *Call) withoutRecord(err, refusal error) error {
 		return refusal
 	case refusal == nil && c.route.Kind == KindWrite && c.outcome.succeeded():
 		return identity.Errorf(identity.CodeAuditUnavailable, "the change was made, but this node could not record it in its audit log").
-			WithHint("the index in this answer is that of the change; the log of the node says what is wrong").WithCause(err)
+			WithHint("the index in this answer is that of the change; the node's log has the cause").WithCause(err)
 	}
 	return err
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// Bounds of what is recorded of refusals to callers that have proved to be nobody: at most some twenty records a second,
-// whoever sends how much from wherever. Otherwise anybody could fill the disk, or have what matters go after its time.
+// Bounds on records of refused anonymous callers: at most some twenty records a second,
+// at any request rate. Otherwise any client could fill the disk, or push important records out of retention.
 const (
 	strangersWindow    = time.Second
 	strangersEach      = 3   // records of one address in a window; what comes beyond is summed up
@@ -46,7 +46,7 @@ func newAnonymousRefusals(a *API) *anonymousRefusals {
 	return &anonymousRefusals{api: a, counts: map[netip.Prefix]*refusals{}}
 }
 
-// note records that somebody was refused. It waits for nothing but room in the queue: nothing was given to them.
+// note records a refusal. It waits only for space in the queue, as nothing was granted.
 func (s *anonymousRefusals) note(c *Call, code identity.Code) {
 	if !s.count(c.source) {
 		return

@@ -83,7 +83,7 @@ func (c *Call) targetOfChange() string {
 	return strings.Join(parts[:last+1], "/")
 }
 
-// reasonOfChange is what whoever asked gave as their reason, in the query or in the body.
+// reasonOfChange is the caller's reason, in the query or in the body.
 func (c *Call) reasonOfChange() string {
 	if reason := c.Query("reason"); reason != "" {
 		return reason

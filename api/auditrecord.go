@@ -59,7 +59,7 @@ func (to *auditDraft) fillPolicies(r *audit.Record, d *policy.Diagnostics) {
 	r.Monitored = d.Monitored
 }
 
-// Chain writes down who lends to whom.
+// Chain lists the user and the agents in the order of delegation.
 func (to *auditDraft) Chain(principal, delegation string, agents []identity.Actor) []audit.Link {
 	links := to.links[:0]
 	if principal != "" {
@@ -106,7 +106,7 @@ func (c *Call) fillOutcome(r *audit.Record, code identity.Code) {
 	}
 }
 
-// denies tells a refusal to let somebody do something from the failure of what they may do.
+// denies reports whether the caller was refused, as opposed to an allowed action that failed.
 func denies(code identity.Code) bool {
 	status := Problems[code].Status
 	return status == fasthttp.StatusForbidden || status == fasthttp.StatusUnauthorized

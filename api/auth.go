@@ -14,7 +14,7 @@ import (
 )
 
 // Authenticate finds out who calls, charges the request to them, and sees to it that the state is as new as the
-// request asks for. It waits last, so that nobody waits for free. A credential that this node does not know may
+// request asks for. It waits last, so that waiting counts against the rate limit. A credential that this node does not know may
 // be one that was made at another node a moment ago: after the wait it is looked up again. A proof that is good
 // only once is used up when all that is done.
 func (a *API) Authenticate(c *Call, identify func(*Call) error) error {
@@ -73,7 +73,7 @@ func (a *API) Authorize(c *Call) error {
 	return c.MayCall()
 }
 
-// MayCall wants of the holder of an API token one of the route's roles, and of an agent that it is active. Of what else
+// MayCall checks that an API token has one of the route's roles, and that an agent is active. Of what else
 // agents and applications may do, where they may call it at all, the handler knows.
 func (c *Call) MayCall() error {
 	if c.caller.Token == nil && c.route.Clients {
@@ -82,7 +82,7 @@ func (c *Call) MayCall() error {
 		}
 		return nil
 	}
-	if c.caller.User != nil { // whom their identity provider speaks for
+	if c.caller.User != nil { // authenticated by their identity provider
 		return nil
 	}
 	return RequireRole(c.caller.Token, c.route.Roles)
@@ -151,7 +151,7 @@ func (r *Route) challenge(c *Call) string {
 	return `Bearer realm="deputy"`
 }
 
-// admit charges the request to its caller, or to the client's address where nobody has proved to be anybody.
+// admit charges the request to its caller, or to the client's address if the caller is anonymous.
 // A forwarded request was charged where it came in.
 func (a *API) admit(c *Call) error {
 	if a.limiter == nil || c.origin != nil {
@@ -168,5 +168,5 @@ func (a *API) admit(c *Call) error {
 	}
 	h.Set(fasthttp.HeaderRetryAfter, strconv.Itoa(int(wait/time.Second)+1))
 	return identity.Errorf(identity.CodeRateLimited, "this caller may make %d requests per second", int(a.limiter.rate)).
-		WithHint("wait as long as Retry-After says")
+		WithHint("wait for the time in Retry-After")
 }

@@ -196,7 +196,7 @@ func TestNobodyIsAskedInVainAboutATool(t *testing.T) {
 		require.Nil(t, d.Context.AccessRequest)
 		require.Contains(t, d.Context.ReasonAdmin["403"], why)
 	}
-	unasked(p.call("send", "x", ""), token("dpt_auditor"), "nobody was asked: ")
+	unasked(p.call("send", "x", ""), token("dpt_auditor"), "no approval was requested: ")
 	unasked(strings.Replace(p.call("send", "x", ""), argumentsHash("x"), "", 1), as, "arguments_hash")
 	unasked(strings.Replace(p.call("send", "x", ""), `"type":"session","id":"`+p.session.AccessToken, `"type":"agent","id":"bookkeeper`, 1), as, "send its token as the subject")
 	many := ok[wire.AccessDecisions](n.send("POST", evaluationsPath, `{"evaluations":[`+p.call("send", "x", "")+`]}`, as), 200).Evaluations

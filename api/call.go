@@ -128,7 +128,7 @@ type caller struct {
 	Agent       *identity.Agent
 	Application *identity.Application
 	User        *User
-	Credential  string // crd_… that an agent or application proved itself with; an API token's own tok_…; iss_… of who vouched for a user
+	Credential  string // crd_… that an agent or application proved itself with; an API token's own tok_…; iss_… of a user's issuer
 }
 
 // ID names the caller in the log and in the audit trail.

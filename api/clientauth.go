@@ -217,7 +217,7 @@ func (a *API) AuthenticateProxy(c *Call) error {
 	}
 	a.anonymous.note(c, identity.CodeUnauthenticated)
 	// No 401, which the proxy would hand to the agent.
-	return &OAuthRefusal{identity.Errorf(identity.CodeInvalid, "the proxy does not prove to stand for an application").
+	return &OAuthRefusal{identity.Errorf(identity.CodeInvalid, "the proxy has no valid credential of an application").
 		WithHint("have it send %s: NAME:SECRET, with an unexpired secret of the application", wire.HeaderCredential), "invalid_client"}
 }
 

@@ -15,7 +15,7 @@ type peerKind int
 
 const (
 	silentPeer    peerKind = iota // nothing has come from there
-	anonymousPeer                 // the first request was nobody's
+	anonymousPeer                 // the first request was anonymous
 	knownPeer                     // the first request was that of a caller who has proved to be one
 	peerKinds
 )
@@ -90,7 +90,7 @@ func (s *connections) isSilent(c net.Conn) bool {
 	return k != nil && k.of == silentPeer
 }
 
-// closeIdle tells so many connections to go that wait for a request. Nobody knows which of them do: a deadline for reading ends
+// closeIdle closes up to n connections that wait for a request. The server does not know which ones wait: a deadline for reading ends
 // those, and a request that is being served does not notice. So fewer may go than were told to.
 func (s *connections) closeIdle(n int) {
 	s.mu.Lock()

@@ -51,29 +51,31 @@ func (a *API) DelegationRequest(c *Call, d *identity.Delegation, besides Newcome
 	}, true
 }
 
-// DelegationOf makes the domain's delegation of a request and validates it.
+// DelegationOf validates a request and returns the delegation to propose.
 func (c *Call) DelegationOf(r *wire.DelegationRequest) (identity.Delegation, error) {
-	hops, origin := r.MaxHops, r.Origin
-	if hops == 0 {
-		hops = identity.MaxChain
+	d, err := c.DraftDelegation(c.NewID(identity.PrefixDelegation), r)
+	if err != nil {
+		return d, err
 	}
-	if origin == "" {
-		origin = c.caller.ID()
-	}
+	d.Reason, d.Origin = r.Reason, cmp.Or(r.Origin, c.caller.ID())
+	return d, d.Validate()
+}
+
+// DraftDelegation is the one place that turns the terms of a request into a delegation. It checks only the numbers that
+// could overflow.
+func (c *Call) DraftDelegation(id string, r *wire.DelegationRequest) (identity.Delegation, error) {
+	hops := cmp.Or(r.MaxHops, identity.MaxChain)
 	if hops < 1 || hops > identity.MaxChain {
 		return identity.Delegation{}, InvalidField("/max_hops", "is %d; it must be between 1 and %d", hops, identity.MaxChain)
 	}
-	// Held to its bound before it is multiplied.
 	if r.Duration < identity.MinDelegationSeconds || r.Duration > identity.MaxDelegationSeconds {
 		return identity.Delegation{}, InvalidField("/duration_seconds", "is %d; it must be between %d and %d",
 			r.Duration, identity.MinDelegationSeconds, identity.MaxDelegationSeconds)
 	}
-	d := identity.Delegation{
-		ID: c.NewID(identity.PrefixDelegation), Principal: r.PrincipalID, Agent: r.AgentID, Scopes: r.Scopes,
-		Created: c.now, Expires: c.now + identity.Instant(r.Duration*1000), Reason: r.Reason, Origin: origin,
-		MaxHops: uint8(hops), Status: identity.DelegationActive,
-	}
-	return d, d.Validate()
+	return identity.Delegation{
+		ID: id, Principal: r.PrincipalID, Agent: r.AgentID, Scopes: r.Scopes, MaxHops: uint8(hops), Status: identity.DelegationActive,
+		Created: c.now, Expires: c.now + identity.Instant(r.Duration*1000),
+	}, nil
 }
 
 // MayRenew reports whether the delegation that was found leaves a session less than half the time that it could
@@ -81,11 +83,11 @@ func (c *Call) DelegationOf(r *wire.DelegationRequest) (identity.Delegation, err
 // end of a delegation that it once lent itself. What another caller or the user has lent ends when they said. Where consent
 // was withdrawn once, what is left stays as it is.
 func (c *Call) MayRenew(s *SessionRequest, found *identity.Delegation) bool {
-	wish := c.Session.Request.Agent.MaxSessionSeconds
+	wanted := c.Session.Request.Agent.MaxSessionSeconds
 	if s.Seconds > 0 {
-		wish = min(wish, s.Seconds)
+		wanted = min(wanted, s.Seconds)
 	}
-	return 2*int64(found.Expires-c.now) < wish*1000 &&
+	return 2*int64(found.Expires-c.now) < wanted*1000 &&
 		c.caller.Token != nil && c.lentBySame(found) && !c.view.ConsentBarred(found.Agent, found.Principal)
 }
 
@@ -94,15 +96,19 @@ func (c *Call) lentBySame(d *identity.Delegation) bool {
 	return cmp.Or(d.By, d.Origin) == c.caller.ID()
 }
 
-// ProvisionalDelegation is the delegation that the request would make.
+// ProvisionalDelegation is the delegation that the request would make. Policy decides on it before anything is written.
 func (c *Call) ProvisionalDelegation(r *wire.DelegationRequest) (identity.Delegation, error) {
-	hops := r.MaxHops
-	if hops == 0 {
-		hops = identity.MaxChain
-	}
-	d := identity.Delegation{
-		ID: identity.NewID(identity.PrefixDelegation, c.now, c.Session.entropy), Principal: r.PrincipalID, Agent: r.AgentID, Scopes: r.Scopes,
-		Created: c.now, Expires: c.now + identity.Instant(r.Duration*1000), MaxHops: uint8(hops), Status: identity.DelegationActive,
+	d, err := c.DraftDelegation(identity.NewID(identity.PrefixDelegation, c.now, c.Session.entropy), r)
+	if err != nil {
+		return d, err
 	}
 	return d, d.Validate()
+}
+
+// NarrowTo keeps a renewal within the delegation that the session would have rested on.
+func (s *SessionRequest) NarrowTo(renewal *wire.DelegationRequest, found *identity.Delegation) {
+	renewal.MaxHops = int64(found.MaxHops)
+	if s.Scopes == "" {
+		renewal.Scopes = found.Scopes
+	}
 }

@@ -51,7 +51,7 @@ func (a *API) fence(c *Call) error {
 		progress.Detail = "leadership changed before it was fenced; ask again to wait for that"
 	case err != nil:
 		a.Logger.Error("raising a fence", "request", string(c.id), "index", o.index, "error", err)
-		progress.Detail = "it could not be fenced; this node's log says why"
+		progress.Detail = "it could not be fenced; this node's log has the cause"
 	case raised.Done:
 		o.fence = fenceComplete
 	}
@@ -87,9 +87,9 @@ func (a *API) reportFence(to *wire.Stop, f Fence, err error) {
 }
 
 // denyProgress asks once more who has denied it. Most have long answered.
-func denyProgress(said Denied) *wire.Denied {
+func denyProgress(denial Denied) *wire.Denied {
 	ctx, cancel := context.WithTimeout(context.Background(), deniedWait)
 	defer cancel()
-	nodes, of, after := said.Wait(ctx)
+	nodes, of, after := denial.Wait(ctx)
 	return &wire.Denied{Nodes: nodes, Of: of, After: wire.Milliseconds(after)}
 }

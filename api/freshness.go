@@ -35,8 +35,8 @@ func (a *API) ReadState(c *Call) {
 func (a *API) RequireLease(c *Call) error { return a.Freshness.Fresh(c.lease) }
 
 // holdToLease holds what run made of the request to the lease. A refusal that was decided from the state of a node
-// that can't vouch for it is none: a client would take "unknown" or "forbidden" as final, where another node
-// knows better. An answer of a node that can't vouch for it goes out with a mark; those that may not go out at
+// without a lease is not sent: a client would take "unknown" or "forbidden" as final, where another node
+// knows better. An answer of a node without a lease goes out with a mark; those that may not go out at
 // all, the handlers keep back themselves.
 func (a *API) holdToLease(c *Call, refusal error) error {
 	if !c.consulted || c.settled {
@@ -61,7 +61,7 @@ func (a *API) holdToLease(c *Call, refusal error) error {
 }
 
 // revealsState reports whether the answer is one by which the client learns of the state: what was read, or why a write
-// was not made. Whoever hands its index on to the next request never goes back behind it, be it yes or no.
+// was not made. A client that sends the index with its next request never reads older state.
 func (c *Call) revealsState(refusal error) bool {
 	if c.caller.ID() == "" {
 		return false
@@ -87,7 +87,7 @@ func restsOnState(code identity.Code) bool {
 }
 
 // reachIndex has the call's view be as new as the index that the client has seen, if it names one. Moved says that
-// the view is another one than before. Only who showed a credential waits; everybody else hears at once.
+// the view is another one than before. Only a caller with a credential waits.
 func (a *API) reachIndex(c *Call) (moved bool, err error) {
 	asked := c.ctx.Request.Header.PeekCanonical(headerIndex)
 	if len(asked) == 0 {

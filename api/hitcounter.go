@@ -14,7 +14,7 @@ import (
 )
 
 // Bounds of what a node counts. With all of them reached, which takes a hundred busy agents for each of a thousand
-// policies, it is some 400 MB; a policy that is hit by nobody takes nothing.
+// policies, it is some 400 MB; a policy without hits takes nothing.
 const (
 	hitPolicies = identity.MaxPolicies
 	hitAgents   = 100 // of a policy; those with the fewest hits make room
@@ -199,7 +199,7 @@ func (p *PolicyHits) Merge(o *PolicyHits) {
 	}
 }
 
-// Describe implements prometheus.Collector. The hits are read when somebody asks, so that there are no more series than
+// Describe implements prometheus.Collector. The hits are read at each scrape, so that there are no more series than
 // policies that are counted.
 func (h *hitCounter) Describe(out chan<- *prometheus.Desc) { out <- hitsDescription() }
 

@@ -35,7 +35,7 @@ type HTTPServer struct {
 // provenKey marks the first request of a connection where its caller has proved to be one.
 const provenKey = "deputy-proven"
 
-// Server makes an HTTP server. Whoever calls it serves listeners with it and shuts it down.
+// Server makes an HTTP server. The caller serves listeners with it and shuts it down.
 func (a *API) Server() *HTTPServer {
 	s := &HTTPServer{conns: connections{open: map[net.Conn]*connection{}}}
 	s.http = &fasthttp.Server{
@@ -88,10 +88,10 @@ func (s *HTTPServer) ShutdownWithContext(ctx context.Context) error {
 	}
 }
 
-// CloseIdle closes up to n connections that wait for a request, those of strangers first. It returns at once.
+// CloseIdle closes up to n connections that wait for a request, anonymous ones first. It returns at once.
 func (s *HTTPServer) CloseIdle(n int) { s.conns.closeIdle(n) }
 
-// introduced notes of whom the first request of a connection was.
+// introduced notes whether a connection's first request was authenticated.
 func (s *HTTPServer) introduced(serve fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		serve(ctx)

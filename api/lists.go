@@ -21,7 +21,7 @@ const (
 	smallAnswer = 64 << 10
 )
 
-// send answers with a text in JSON, which nobody else may change from here on. One that reads much has to take it in before
+// send answers with a text in JSON, which must not change afterwards. One that reads much has to take it in before
 // it gets much more.
 func (c *Call) send(status int, text []byte) error {
 	if len(text) <= smallAnswer || c.route.Kind != KindRead {

@@ -82,7 +82,7 @@ func (c *Call) checkQuery() error {
 }
 
 // mayBeEmpty reports whether a query parameter means the same where it is empty as where it is absent: the cursor of the
-// first page, and a reason that nobody gave. Any other would silently lose what it asks for: ?dry_run= would stop an agent,
+// first page, and an empty reason. Any other would silently lose what it asks for: ?dry_run= would stop an agent,
 // and ?agent= would list those of all.
 func mayBeEmpty(name string) bool { return name == "after" || name == "reason" }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // notePolicies tells of policies that this build can't read. Where they are enforced nothing is minted here, so
-// somebody has to hear of it.
+// an operator must know.
 func (a *API) notePolicies(set *policy.Set) {
 	a.Hits.keep(set)
 	for _, broken := range set.Broken() {

@@ -70,7 +70,7 @@ type Cluster interface {
 	NodeStatus() NodeStatus
 	// Status asks every member how it is. Who does not answer has Error set.
 	Status(ctx context.Context) []NodeStatus
-	// Restore reads a backup, of size bytes or, below zero, nobody knows how many, and restores it into a
+	// Restore reads a backup, of size bytes or, below zero, of unknown size, and restores it into a
 	// cluster that holds nothing yet. It runs at the leader, and leaves minting closed. What is no whole backup
 	// is identity.CodeInvalid.
 	Restore(ctx context.Context, by string, backup io.Reader, size int64) (fsm.BackupInfo, error)
@@ -127,7 +127,7 @@ type NodeStatus struct {
 // Denials stop something before it is committed, and where it can't be.
 type Denials interface {
 	// Deny puts handles into this node's set at once, provisionally, and tells every member. It waits for
-	// nobody.
+	// no member.
 	Deny(handles []identity.Handle) Denied
 	// Keep takes a revocation that no majority could be had for: on disk when it returns, denied meanwhile,
 	// and proposed under its own id until it is committed. A full queue is identity.CodeOverloaded.
@@ -141,7 +141,7 @@ type Denied interface {
 	// Wait returns how many of how many members have the handles in their sets, and after what time, once all
 	// have answered or ctx ends.
 	Wait(ctx context.Context) (nodes, of int, after time.Duration)
-	// Release says that what becomes of the revocation is known: from then on nobody repeats the deny.
+	// Release says that what becomes of the revocation is known: from then on no node repeats the deny.
 	Release()
 }
 
@@ -151,12 +151,12 @@ type Server struct {
 	Suffrage string // voter or nonvoter
 	Leader   bool
 	Alive    bool
-	Applied  uint64 // last log index that it is known to have applied; 0 where nobody knows
+	Applied  uint64 // last log index that it is known to have applied; 0 if unknown
 }
 
 // Sessions are those that the nodes of the cluster have started and remember.
 type Sessions interface {
-	// Started has this node remember a session. It is called at every mint, waits for nobody and keeps nothing of what
+	// Started has this node remember a session. It is called at every mint, never waits and keeps nothing of what
 	// it is given.
 	Started(s *identity.Session, handles []identity.Handle, key identity.Handle)
 	// List asks every node, and makes one page of what they answer.

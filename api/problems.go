@@ -40,7 +40,7 @@ var Problems = map[identity.Code]problem{
 	identity.CodeLimitReached:        {409, "A limit is reached", "invalid_request"},
 	identity.CodeNoLeader:            {503, "The cluster has no leader right now", "temporarily_unavailable"},
 	identity.CodeNotLeader:           {421, "Only the leader does this", "invalid_request"},
-	identity.CodeNotFresh:            {503, "This node can't vouch for its state right now", "temporarily_unavailable"},
+	identity.CodeNotFresh:            {503, "This node has no valid lease right now", "temporarily_unavailable"},
 	identity.CodeOutcomeUnknown:      {503, "It is not known whether the write was made", "temporarily_unavailable"},
 	identity.CodeOverloaded:          {503, "The cluster is overloaded", "temporarily_unavailable"},
 	identity.CodeDraining:            {503, "This node is draining", "temporarily_unavailable"},

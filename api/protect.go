@@ -102,5 +102,5 @@ func (w *weakening) refusal() *identity.Error {
 			WithHint("have an admin delete it, or %s", w.instead).WithPolicy(id)
 	}
 	return identity.Errorf(identity.CodeForbidden, "policy %q forbids something about %s, and would not after this change", id, w.what).
-		WithHint("have an admin make the change; GET /api/v1/policies/%s says what the policy is about", id).WithPolicy(id)
+		WithHint("have an admin make the change; GET /api/v1/policies/%s shows the policy", id).WithPolicy(id)
 }

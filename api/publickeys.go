@@ -91,7 +91,7 @@ func keysUnavailable(s outbound.Source, err error) error {
 		where = s.Issuer
 	}
 	return identity.Errorf(identity.CodeKeysUnavailable, "the public keys of %.300q can't be had right now", where).
-		WithHint("try again in a moment; this node's metrics and log say why").WithCause(err)
+		WithHint("try again in a moment; this node's metrics and log have the cause").WithCause(err)
 }
 
 // maxParsedKeys bounds the sets that are kept parsed: some kilobytes each, for the clients that call often.

@@ -15,7 +15,7 @@ const (
 )
 
 // limiter holds a token bucket for each caller, in bounded memory. Callers are known by a keyed hash: two that
-// collide share a bucket, and nobody outside can choose to collide.
+// collide share a bucket, and no caller can choose to collide.
 type limiter struct {
 	rate   float64 // requests per second
 	burst  float64
@@ -34,7 +34,7 @@ type bucket struct {
 	at     time.Time
 }
 
-// newLimiter returns nil, which limits nobody, for a rate of 0.
+// newLimiter returns nil, which limits nothing, for a rate of 0.
 func newLimiter(perSecond, burst int) *limiter {
 	if perSecond <= 0 {
 		return nil

@@ -192,7 +192,7 @@ func TestReplayGuessesNothing(t *testing.T) {
 		"agent-suspended: a rule of the model refuses today what it did not then: The agent is suspended": 1,
 		"decided-elsewhere: an enforcement point has decided by itself, and asked no policy":              1,
 		"cut: the record had to leave out a part of what was asked":                                       1,
-		"not-recorded: the trail does not tell what was to be lent":                                       1,
+		"not-recorded: the trail does not record what was to be lent":                                     1,
 	}, reasons)
 	for name, body := range map[string]string{
 		"no drafts":           `{"replay":{"since_seconds":60}}`,

@@ -157,7 +157,7 @@ var (
 	valueJSON    = []byte(ContentTypeJSON)
 )
 
-// EncodeJSON writes an answer. The types are ours, so it can't fail but for a bug.
+// EncodeJSON writes an answer. The types are ours, so it fails only on a bug.
 func EncodeJSON(v any) []byte {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -206,7 +206,7 @@ func NoStore(r *fasthttp.Response, status int) {
 // InstantLayout is how identity.Instant writes itself.
 const InstantLayout = "2006-01-02T15:04:05.000Z07:00"
 
-// setStatus sets all of an answer but for its body.
+// setStatus sets the status and headers of a JSON response.
 func (c *Call) setStatus(status int) {
 	c.ctx.Response.SetStatusCode(status)
 	c.ctx.Response.Header.SetContentType(ContentTypeJSON)

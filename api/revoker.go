@@ -13,7 +13,7 @@ import (
 // and their consent stay.
 const GlobalRevocationPath = "/oauth2/global-token-revocation"
 
-// SubjectID is whom a request names.
+// SubjectID is the user that a request names.
 func (c *Call) SubjectID() (string, error) {
 	var request wire.GlobalRevocation
 	if err := c.Body(&request); err != nil {
@@ -94,7 +94,7 @@ func badRevocationToken(err error) error {
 	return identity.Errorf(identity.CodeUnauthenticated, "the revocation token is not good: %s", refused.Detail)
 }
 
-// revokedGlobally is whom the request was about, as records name it; "" for one that was no such request.
+// revokedGlobally is the user that the request was about, as records name it; "" for one that was no such request.
 func (c *Call) revokedGlobally() string {
 	if c.route.Path != GlobalRevocationPath {
 		return ""

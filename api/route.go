@@ -135,7 +135,7 @@ var (
 	Watchers     = []identity.Role{identity.RoleAuditor, identity.RoleOperator}
 	Runtimes     = []identity.Role{identity.RoleRuntime}
 	Lenders      = []identity.Role{identity.RoleProvisioner, identity.RoleRuntime}
-	// Stoppers may end things: whoever runs or administers may also say stop.
+	// Stoppers may end things: operators and provisioners.
 	Stoppers       = []identity.Role{identity.RoleOperator, identity.RoleProvisioner}
 	SessionEnders  = []identity.Role{identity.RoleOperator, identity.RoleProvisioner, identity.RoleRuntime}
 	SessionReaders = []identity.Role{identity.RoleAuditor, identity.RoleOperator, identity.RoleProvisioner, identity.RoleRuntime}
@@ -143,9 +143,9 @@ var (
 
 // Query parameters that several routes share.
 var (
-	queryWait        = Param{"wait", "committed, the default: answer when a quorum has the change on disk; fenced: when, besides, no node acts any more on what was before", "string"}
-	queryTimeout     = Param{"timeout_seconds", "1 to 60, 15 where absent: how long to wait for the fence; the answer then says which node is missing", "integer"}
-	QueryDryRun      = Param{"dry_run", "true: only tell what it would touch", "boolean"}
+	queryWait        = Param{"wait", "committed, the default: answer when a quorum has the change on disk; fenced: also wait until no node acts on the earlier state", "string"}
+	queryTimeout     = Param{"timeout_seconds", "1 to 60, 15 where absent: how long to wait for the fence; the response then names the missing nodes", "integer"}
+	QueryDryRun      = Param{"dry_run", "true: only report what it would affect", "boolean"}
 	QueryReason      = Param{"reason", "kept with the revocation, shown to auditors", "string"}
 	QueryRevoke      = Param{"revoke", "true: also end the agent's sessions, which a narrower profile leaves alone", "boolean"}
 	QueryCredentials = Param{"credentials", "secret: also make a secret, shown once in the answer", "string"}

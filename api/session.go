@@ -13,7 +13,7 @@ import (
 	"github.com/deputy-id/deputy/policy"
 )
 
-// Session is a session on its way from the request to policy's decision. A grant type fills in Request, prepare completes
+// Session is a session on its way from the request to policy's decision. A grant type fills in Request, PrepareSession completes
 // it, and policy fills in Grant. The audit record reads both.
 type Session struct {
 	Request    policy.Request
@@ -34,7 +34,7 @@ type mintStatus struct {
 	closed error // why no node does
 }
 
-// mintGate keep the latest.
+// mintGate keeps the latest mintStatus.
 type mintGate struct{ latest atomic.Pointer[mintStatus] }
 
 // MayMint refuses where this node mints nothing for now, or the whole cluster, which is identity.CodeMintingClosed. Each mint
@@ -76,6 +76,7 @@ func whyClosed(view *fsm.View) error {
 	return nil
 }
 
+// MayNotRun refuses a runtime whose API token does not list the agent.
 func MayNotRun(token *identity.APIToken, agent string) *identity.Error {
 	return identity.Errorf(identity.CodeForbidden, "API token %s may not run agent %q: its role runtime does not list it", token.ID, agent).
 		WithHint("an admin can make a token for it: deputy api-token create --role runtime --agent %s", agent)
@@ -87,7 +88,7 @@ func (a *API) PoliciesOf(c *Call) *policy.Set {
 }
 
 // noteHits counts what policies said of the session that the request was about, where that became known: a node that
-// could not vouch for its state has not spoken. Of several decisions in one request the last one counts, which is the
+// has no lease has decided nothing. Of several decisions in one request the last one counts, which is the
 // one that it was answered by.
 func (a *API) noteHits(c *Call) {
 	if c.Session.Request.Agent == nil || c.ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable {
@@ -100,21 +101,19 @@ func (a *API) noteHits(c *Call) {
 	a.Hits.Note(c.Session.Grant.Diagnostics(), Hit{Agent: c.Session.Request.Agent.Name, Scopes: scopes, Now: c.now})
 }
 
-// PrepareSession completes the call's request with what is the same for every one of them. What is only simulated goes through
-// here, too.
+// PrepareSession adds what every request to policy has in common, also a simulated one.
 func (a *API) PrepareSession(c *Call) error {
 	if _, err := io.ReadFull(a.Entropy, c.Session.entropy[:]); err != nil {
 		return fmt.Errorf("drawing a session id: %w", err)
 	}
-	settings := c.view.Settings()
-	c.Session.Request.Now, c.Session.Request.SessionID = c.now, identity.NewID(identity.PrefixSession, c.now, c.Session.entropy)
-	c.Session.Request.Applications, c.Session.Request.Issuer = c.view, settings.Issuer
-	c.Session.Request.OfflineTTLSeconds, c.Session.Request.SourceIP = settings.OfflineTTLSeconds, c.source
-	c.Session.Request.Policies, c.Session.Request.AsAsked = a.PoliciesOf(c), c.view.Format() < 2
+	r, settings := &c.Session.Request, c.view.Settings()
+	r.Now, r.SessionID, r.SourceIP = c.now, identity.NewID(identity.PrefixSession, c.now, c.Session.entropy), c.source
+	r.Applications, r.Issuer, r.OfflineTTLSeconds = c.view, settings.Issuer, settings.OfflineTTLSeconds
+	r.Policies, r.AsAsked = a.PoliciesOf(c), c.view.Format() < 2
 	return nil
 }
 
-// MayRun wants that the caller is the agent, or may run it.
+// MayRun checks that the caller is the agent, or may run it.
 func (c *Call) MayRun(agent string) error {
 	if c.caller.Agent != nil {
 		if c.caller.Agent.Name == agent {

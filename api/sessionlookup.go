@@ -67,11 +67,11 @@ func (a *API) OwnedSession(c *Call, id string) (*sessions.Entry, error) {
 	}
 	for _, node := range asked {
 		if node.Error != "" {
-			return nil, identity.Errorf(identity.CodeNotFresh, "whose session %s is can't be told right now: node %s has not answered", id, node.ID).
+			return nil, identity.Errorf(identity.CodeNotFresh, "the owner of session %s is unknown right now: node %s has not answered", id, node.ID).
 				WithHint("try again, or %s", byItsToken)
 		}
 	}
-	return nil, identity.Errorf(identity.CodeForbidden, "no node remembers session %s, so it can't be told whether %s may act on it", id, c.caller.ID()).
+	return nil, identity.Errorf(identity.CodeForbidden, "no node remembers session %s, so it is unknown whether %s may act on it", id, c.caller.ID()).
 		WithHint("%s", byItsToken)
 }
 

@@ -115,11 +115,3 @@ func (s *SessionRequest) Delegation(agent *identity.Agent) wire.DelegationReques
 		Duration: min(max(seconds, identity.MinDelegationSeconds), identity.MaxDelegationSeconds), Reason: s.Reason,
 	}
 }
-
-// NarrowTo keeps a renewal within the delegation that the session would have rested on.
-func (s *SessionRequest) NarrowTo(renewal *wire.DelegationRequest, found *identity.Delegation) {
-	renewal.MaxHops = int64(found.MaxHops)
-	if s.Scopes == "" {
-		renewal.Scopes = found.Scopes
-	}
-}

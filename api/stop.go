@@ -14,7 +14,7 @@ type Stop struct {
 	// Keep is the command to be kept where no majority can be had; nil: the request is refused then. Only what
 	// stops something may be committed later without asking again whether the caller still may.
 	Keep fsm.Body
-	// Answer is what to say then, but for how far it has come; nil: an empty 200, as RFC 7009 has it.
+	// Answer is the response in that case, without its progress; nil: an empty 200, as RFC 7009 has it.
 	Answer stopAnswer
 }
 
@@ -34,27 +34,27 @@ func (a *API) WriteStop(c *Call, s *Stop, handler func(*Call) error) error {
 		s = &Stop{}
 	}
 	c.Audit.handles = s.Handles
-	var said Denied
+	var denial Denied
 	if len(s.Handles) > 0 {
-		said = a.Denials.Deny(s.Handles)
-		defer said.Release() // the log speaks for it, or nobody does and the entries run out
+		denial = a.Denials.Deny(s.Handles)
+		defer denial.Release() // the log confirms the entries, or they expire
 	}
 	err := a.attempts(c, handler)
 	if err == nil && c.outcome.succeeded() {
 		c.Audit.handles = about
 	}
 	if code := identity.CodeOf(err); s.Keep != nil && (code == identity.CodeNoLeader || code == identity.CodeOutcomeUnknown) {
-		return a.keepStop(c, s, said, err)
+		return a.keepStop(c, s, denial, err)
 	}
-	if err == nil && c.command.wait.fenced && said != nil && c.outcome.status == fasthttp.StatusOK && c.route.reportsProgress() {
-		c.outcome.denied = denyProgress(said)
+	if err == nil && c.command.wait.fenced && denial != nil && c.outcome.status == fasthttp.StatusOK && c.route.reportsProgress() {
+		c.outcome.denied = denyProgress(denial)
 	}
 	return err
 }
 
 // keepStop takes a stop that no majority could be had for. The caller may be known from a state that is old: to stop
 // something is the safe direction.
-func (a *API) keepStop(c *Call, s *Stop, said Denied, refusal error) error {
+func (a *API) keepStop(c *Call, s *Stop, denial Denied, refusal error) error {
 	command := fsm.Command{ID: c.command.internal, Time: a.Now(), By: c.caller.ID(), Body: s.Keep}
 	if err := a.Denials.Keep(command, s.Handles); err != nil {
 		a.Logger.Error("keeping a revocation that no majority could be had for", "request", string(c.id), "error", err)
@@ -69,8 +69,8 @@ func (a *API) keepStop(c *Call, s *Stop, said Denied, refusal error) error {
 	}
 	progress := s.Answer.Progress()
 	progress.Detail = "no majority can be reached; this node keeps it, denies it at every node that it reaches, and will commit it when a majority is back"
-	if said != nil && c.command.wait.fenced {
-		c.outcome.denied = denyProgress(said)
+	if denial != nil && c.command.wait.fenced {
+		c.outcome.denied = denyProgress(denial)
 	}
 	return c.Answer(fasthttp.StatusAccepted, s.Answer)
 }

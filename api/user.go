@@ -14,7 +14,7 @@ import (
 type User struct {
 	assertion []byte // the text of an identity assertion grant; it ends with the request
 	Principal string
-	Issuer    string // iss_… of who vouched for them
+	Issuer    string // iss_… of their issuer
 	token     *proofs.IDToken
 	Grant     *proofs.IdentityGrant // of a user who is named by one in place of an ID token
 }
@@ -69,13 +69,13 @@ func (a *API) ProveUser(c *Call, token []byte, nonce string) (User, error) {
 	return who, nil
 }
 
-// mayName refuses a user whom the issuer may not vouch for.
+// mayName refuses a user outside the issuer's domains.
 func mayName(issuer *identity.TrustedIssuer, principal string) error {
 	if err := identity.ValidPrincipal(principal); err != nil {
 		return identity.Errorf(identity.CodeSubjectInvalid, "the %s of the ID token %v", issuer.Principal, err)
 	}
 	if !issuer.MayName(principal) {
-		return identity.Errorf(identity.CodeSubjectInvalid, "the issuer may not vouch for addresses of this domain").
+		return identity.Errorf(identity.CodeSubjectInvalid, "the issuer is not trusted for addresses of this domain").
 			WithHint("an admin lists the domains of an issuer when it is added")
 	}
 	return nil

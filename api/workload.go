@@ -21,7 +21,7 @@ func (c *Call) namesWorkload(assertion []byte) bool {
 	return err == nil && (strings.Contains(issuer, "://") || strings.Contains(subject, "://"))
 }
 
-// identifyByWorkload finds the agent or application whose credential names the workload that a platform vouches for. Such a
+// identifyByWorkload finds the agent or application whose credential names the workload that a platform attests. Such a
 // token is sent as often as its holder needs, so that it is not used up.
 func (c *Call) identifyByWorkload(client string, assertion []byte, kinds clientKind) error {
 	issuer, subject, err := proofs.WorkloadSubject(assertion)

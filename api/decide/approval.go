@@ -14,7 +14,7 @@ import (
 // question that only wants to know must not cost it.
 func (a *handlers) decideApprovedTool(c *api.Call, e *evaluation, r *policy.ToolRequest, first policy.Decision, refused *identity.Error, out *evaluated) (policy.Decision, *identity.Error, error) {
 	if why := whyNotAsked(c, e, r); why != "" {
-		return first, withMore(refused, "nobody was asked: "+why), nil
+		return first, withMore(refused, "no approval was requested: "+why), nil
 	}
 	binding := policy.ToolBinding(r)
 	wanted := wantedForTool(r, binding, refused.Policy)
@@ -23,9 +23,9 @@ func (a *handlers) decideApprovedTool(c *api.Call, e *evaluation, r *policy.Tool
 	}
 	answer, err := a.RequireApproval(c, wanted)
 	if err != nil {
-		// The call is denied in any case, and that the caller hears; only nobody can be asked right now.
+		// The call is denied in any case; only the request for an approval has failed.
 		a.Logger.Warn("asking for an approval of a tool call", "request", string(c.ID()), "error", err)
-		return first, withMore(refused, "nobody could be asked: "+api.AsError(err).Message), nil
+		return first, withMore(refused, "no approval could be requested: "+api.AsError(err).Message), nil
 	}
 	switch {
 	case answer.Status == identity.ApprovalDenied:

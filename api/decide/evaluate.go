@@ -134,7 +134,7 @@ func (a *handlers) decideAccess(c *api.Call, e *evaluation, application *identit
 	return a.decideTool(c, e, application, grant.Session(), out)
 }
 
-// mayAskFor wants that a runtime asks about the agents that it runs.
+// mayAskFor checks that a runtime asks about the agents that it runs.
 func mayAskFor(c *api.Call, agent string) error {
 	if c.Caller().Application != nil || c.Caller().Token.Has(identity.RoleAuditor) || c.Caller().Token.MayRun(agent) {
 		return nil
@@ -195,7 +195,7 @@ func (a *handlers) decideTool(c *api.Call, e *evaluation, application *identity.
 	return refusal, err
 }
 
-// toolRequest is a tool call under a session that was found to be good, but for the tool.
+// toolRequest is a tool call under a session that is valid. The caller adds the tool.
 func (a *handlers) toolRequest(c *api.Call, session *identity.Session) (*policy.ToolRequest, *identity.Error) {
 	name := session.Actor().Agent
 	agent, ok := c.View().Agent(name)

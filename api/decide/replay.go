@@ -122,21 +122,6 @@ func replayQuery(c *api.Call, s *simulation) (q audit.Query, from map[string]api
 	return q, from, err
 }
 
-// alone names a field that a replay has no use for, "" where there is none.
-func (s *simulation) alone() string {
-	for name, given := range map[string]bool{
-		"action": s.Action != "", "agent_id": s.AgentID != "", "principal_user_id": s.PrincipalUserID != "", "requested_scopes": s.RequestedScopes != "",
-		"audience": len(s.Audience) > 0, "trigger_reason": s.TriggerReason != "", "max_duration_seconds": s.MaxDuration != 0, "lends": s.Lends,
-		"chain": len(s.Chain) > 0, "parent_token": s.ParentToken != "", "tool": s.Tool != nil, "max_hops": s.MaxHops != 0,
-		"source_ip": s.SourceIP != "", "time": !s.Time.IsZero(), "approved": s.Approved,
-	} {
-		if given {
-			return name
-		}
-	}
-	return ""
-}
-
 // one goes through one record. The call is of the record's time and place from here on.
 func (r *replay) one(e *audit.Entry) error {
 	decide, skip := r.again(e)

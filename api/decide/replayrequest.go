@@ -21,9 +21,9 @@ var (
 	asItWas      = skipped{}
 	isCut        = skipped{"cut", "the record had to leave out a part of what was asked"}
 	isElsewhere  = skipped{"decided-elsewhere", "an enforcement point has decided by itself, and asked no policy"}
-	noDelegation = skipped{"not-recorded", "the trail does not tell what was to be lent"}
-	noParent     = skipped{"not-recorded", "the trail does not tell what the parent session had"}
-	noWish       = skipped{"not-recorded", "the trail does not tell which scopes the delegation had"}
+	noDelegation = skipped{"not-recorded", "the trail does not record what was to be lent"}
+	noParent     = skipped{"not-recorded", "the trail does not record what the parent session had"}
+	noScopes     = skipped{"not-recorded", "the trail does not record which scopes the delegation had"}
 )
 
 func gone(what string) skipped { return skipped{"gone", "the " + what + " is not there any more"} }
@@ -60,17 +60,17 @@ func (r *replay) session(e *audit.Entry) (decision, skipped) {
 	if issued, err := api.IDTime(identity.PrefixSession, e.Session); err == nil {
 		r.c = r.c.WhatIf(issued, r.c.Source()) // to the millisecond; the record was queued a little later
 	}
-	wish := policy.Request{Agent: agent, Credential: e.Credential, Requested: identity.Scopes(e.Scope), TriggerReason: e.Detail}
+	requested := policy.Request{Agent: agent, Credential: e.Credential, Requested: identity.Scopes(e.Scope), TriggerReason: e.Detail}
 	if e.Expires > r.c.Now() {
-		wish.MaxSeconds = int64(e.Expires-r.c.Now()+999) / 1000
+		requested.MaxSeconds = int64(e.Expires-r.c.Now()+999) / 1000
 	}
 	if e.Decision == audit.Allowed {
-		wish.MaxSeconds = max(int64(e.Expires-r.c.Now())/1000, 1)
+		requested.MaxSeconds = max(int64(e.Expires-r.c.Now())/1000, 1)
 	}
 	issuer := r.c.View().Settings().Issuer
 	for _, uri := range e.Audience {
 		if uri != issuer {
-			wish.Audience = append(wish.Audience, uri)
+			requested.Audience = append(requested.Audience, uri)
 		}
 	}
 	chain := agentsOf(e)
@@ -79,35 +79,38 @@ func (r *replay) session(e *audit.Entry) (decision, skipped) {
 			return nil, noParent
 		}
 		parent := &identity.Session{
-			ID: e.Target, Chain: chain[:len(chain)-1], Scopes: wish.Requested, Audience: e.Audience, Expires: max(e.Expires, r.c.Now()+identity.MaxSessionSeconds*1000),
+			ID: e.Target, Chain: chain[:len(chain)-1], Scopes: requested.Requested, Audience: e.Audience, Expires: max(e.Expires, r.c.Now()+identity.MaxSessionSeconds*1000),
 			Delegation: e.Delegation,
 		}
 		if e.Principal != audit.Autonomous {
 			parent.Principal = e.Principal
 		}
-		wish.Parent, wish.ParentHandles = parent, []identity.Handle{identity.SessionHandle(parent.ID)}
+		requested.Parent, requested.ParentHandles = parent, []identity.Handle{identity.SessionHandle(parent.ID)}
 	}
 	if e.Principal != audit.Autonomous {
-		if skip := r.lent(e, &wish, chain); skip != asItWas {
+		if skip := r.lent(e, &requested, chain); skip != asItWas {
 			return nil, skip
 		}
 	}
-	return r.decideSession(e, wish), asItWas
+	return r.decideSession(e, requested), asItWas
 }
 
-// lent fills in for whom a session was, and under what.
-func (r *replay) lent(e *audit.Entry, wish *policy.Request, chain []identity.Actor) (skip skipped) {
+// lent fills in a session's principal and delegation.
+func (r *replay) lent(e *audit.Entry, requested *policy.Request, chain []identity.Actor) (skip skipped) {
 	var ok bool
-	if wish.Principal, ok = r.c.View().Principal(e.Principal); !ok {
+	if requested.Principal, ok = r.c.View().Principal(e.Principal); !ok {
 		return gone("principal")
 	}
 	if e.Scope == "" {
-		return noWish
+		return noScopes
 	}
-	wish.Delegation = &identity.Delegation{
-		ID: e.Delegation, Principal: e.Principal, Agent: chain[0].Agent, Scopes: wish.Requested, Status: identity.DelegationActive,
-		Created: r.c.Now(), Expires: r.c.Now() + identity.MaxDelegationSeconds*1000, MaxHops: identity.MaxChain,
+	widest, err := r.c.DraftDelegation(e.Delegation, &wire.DelegationRequest{
+		PrincipalID: e.Principal, AgentID: chain[0].Agent, Scopes: requested.Requested, Duration: identity.MaxDelegationSeconds,
+	})
+	if err != nil {
+		return noDelegation
 	}
+	requested.Delegation = &widest
 	return asItWas
 }
 
@@ -127,15 +130,15 @@ func agentsOf(e *audit.Entry) (chain []identity.Actor) {
 // approved reports whether a human's yes was a part of what was allowed.
 func approved(e *audit.Entry) bool { return e.Approval != "" && e.Decision == audit.Allowed }
 
-func (r *replay) decideSession(e *audit.Entry, wish policy.Request) decision {
+func (r *replay) decideSession(e *audit.Entry, requested policy.Request) decision {
 	return func(set *policy.Set) (*identity.Error, policy.Diagnostics, error) {
-		r.c.Session.Request = wish
+		r.c.Session.Request = requested
 		if err := r.PrepareSession(r.c); err != nil {
 			return nil, policy.Diagnostics{}, err
 		}
 		r.c.Session.Request.Policies = set
 		if approved(e) {
-			r.c.Session.Request.Approval = approvalOf(wish.Agent.Name, policy.SessionBinding(&r.c.Session.Request), r.c.Now())
+			r.c.Session.Request.Approval = approvalOf(requested.Agent.Name, policy.SessionBinding(&r.c.Session.Request), r.c.Now())
 		}
 		err := r.Policy.Decide(&r.c.Session.Request, &r.grant)
 		return refusalAgain(err), *r.grant.Diagnostics(), nil
@@ -188,15 +191,15 @@ func (r *replay) evaluation(e *audit.Entry) (decision, skipped) {
 		}
 		return r.decideTool(e, tool), asItWas
 	}
-	wish := policy.Request{Agent: agent, Audience: []string{application.Name}, Requested: identity.Scopes(e.RequiredScope)}
+	requested := policy.Request{Agent: agent, Audience: []string{application.Name}, Requested: identity.Scopes(e.RequiredScope)}
 	if principal != nil {
-		lent, refusal := r.c.View().ActiveDelegation(agent.Name, principal.ID, wish.Requested, r.c.Now())
+		lent, refusal := r.c.View().ActiveDelegation(agent.Name, principal.ID, requested.Requested, r.c.Now())
 		if refusal != nil {
 			return nil, skipped{string(refusal.Code), "no delegation would let the agent act for the principal today"}
 		}
-		wish.Principal, wish.Delegation = principal, &lent.Delegation
+		requested.Principal, requested.Delegation = principal, &lent.Delegation
 	}
-	return r.decideAsAgent(e, wish, tool), asItWas
+	return r.decideAsAgent(e, requested, tool), asItWas
 }
 
 func (r *replay) decideTool(e *audit.Entry, request *policy.ToolRequest) decision {
@@ -211,8 +214,8 @@ func (r *replay) decideTool(e *audit.Entry, request *policy.ToolRequest) decisio
 }
 
 // decideAsAgent decides on the session that the agent would get, and on the tool that is called under it.
-func (r *replay) decideAsAgent(e *audit.Entry, wish policy.Request, tool *policy.ToolRequest) decision {
-	session := r.decideSession(e, wish)
+func (r *replay) decideAsAgent(e *audit.Entry, requested policy.Request, tool *policy.ToolRequest) decision {
+	session := r.decideSession(e, requested)
 	if e.Action != wire.ActionCallTool {
 		return session
 	}

@@ -246,7 +246,7 @@ const (
 
 // fromMCP words a question of a gateway that follows COAZ as one about an agent. Such a gateway sends no token, but says by
 // its claims who calls: `sub` is the subject and `client_id` the context's agent. That asks whether the agent could do it now
-// for that user, or for nobody where both are the same. An agent that another one has called is denied: how much was passed on
+// for that user, or autonomously where both are the same. An agent that another one has called is denied: how much was passed on
 // to it only its token tells.
 //
 // A method of the server, such as tools/list, is a tool of that name, also where it is about one resource, prompt or task.

@@ -22,25 +22,25 @@ func (a *handlers) routes() []api.Route {
 	return []api.Route{
 		{
 			Method: "POST", Path: "/api/v1/policies/simulate", Name: "simulatePolicies", Kind: api.KindRead, Roles: api.Readers,
-			Request: wire.SimulateRequest{}, Response: wire.Simulation{}, Or: wire.Replay{}, Status: 200, Summary: "Tell what would come of a request, or of all those that the audit trail has recorded, also with policies that are only drafts", Handler: a.simulate,
+			Request: wire.SimulateRequest{}, Response: wire.Simulation{}, Or: wire.Replay{}, Status: 200, Summary: "Simulate a request, or replay the audit trail, with optional draft policies", Handler: a.simulate,
 		},
 		{
 			Method: "POST", Path: "/api/v1/tokens/explain", Name: "explainToken", Kind: api.KindRead, Roles: api.Auditors,
-			Request: wire.ExplainRequest{}, Response: wire.Explanation{}, Status: 200, Summary: "Tell why a token is good or bad", Handler: a.explain,
+			Request: wire.ExplainRequest{}, Response: wire.Explanation{}, Status: 200, Summary: "Explain why a token is valid or invalid", Handler: a.explain,
 		},
 		{
 			Method: "POST", Path: evaluationPath, Name: "evaluateAccess", Kind: api.KindMint, Echoes: true, Roles: deciders,
 			Request: wire.AccessEvaluation{}, Response: wire.AccessDecision{}, Status: 200,
-			Summary: "Ask whether an agent may do something (AuthZEN Authorization API 1.0): an application about itself by HTTP Basic, or an API token", Handler: a.evaluateAccess,
+			Summary: "Evaluate an agent's access (AuthZEN Authorization API 1.0), with an application's credentials or an API token", Handler: a.evaluateAccess,
 		},
 		{
 			Method: "POST", Path: evaluationsPath, Name: "evaluateManyAccesses", Kind: api.KindMint, Echoes: true, Roles: deciders,
 			Request: wire.AccessEvaluations{}, Response: wire.AccessDecisions{}, Status: 200,
-			Summary: "Ask up to 100 such questions at once", Handler: a.evaluateManyAccesses,
+			Summary: "Evaluate up to 100 access requests at once", Handler: a.evaluateManyAccesses,
 		},
 		{
 			Method: "GET", Path: "/.well-known/authzen-configuration", Name: "decisionPoint", Kind: api.KindPublic, Echoes: true, Open: true, Response: wire.DecisionPoint{}, Status: 200,
-			Summary: "Where decisions are to be had (AuthZEN Authorization API 1.0)", Handler: a.decisionPoint,
+			Summary: "Get the decision point's metadata (AuthZEN Authorization API 1.0)", Handler: a.decisionPoint,
 		},
 	}
 }

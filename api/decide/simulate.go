@@ -14,11 +14,26 @@ import (
 	"github.com/deputy-id/deputy/policy"
 )
 
-// simulation is a request that nobody made.
+// simulation is a hypothetical request.
 type simulation struct {
 	wire.SimulateRequest
 	policies *policy.Set // with the drafts among them
 	source   netip.Addr
+}
+
+// alone names a field that a replay has no use for, "" where there is none.
+func (s *simulation) alone() string {
+	for name, given := range map[string]bool{
+		"action": s.Action != "", "agent_id": s.AgentID != "", "principal_user_id": s.PrincipalUserID != "", "requested_scopes": s.RequestedScopes != "",
+		"audience": len(s.Audience) > 0, "trigger_reason": s.TriggerReason != "", "max_duration_seconds": s.MaxDuration != 0, "lends": s.Lends,
+		"chain": len(s.Chain) > 0, "parent_token": s.ParentToken != "", "tool": s.Tool != nil, "max_hops": s.MaxHops != 0,
+		"source_ip": s.SourceIP != "", "time": !s.Time.IsZero(), "approved": s.Approved,
+	} {
+		if given {
+			return name
+		}
+	}
+	return ""
 }
 
 // simulate tells what would come of a request, by the code that decides on real ones. It mints, changes and counts
@@ -307,9 +322,6 @@ func (a *handlers) simulateDelegation(c *api.Call, s *simulation) (*policy.Expla
 	asked := api.SessionRequest{Principal: s.PrincipalUserID, Reason: s.TriggerReason, Scopes: s.RequestedScopes, Seconds: s.MaxDuration}
 	request := asked.Delegation(agent)
 	request.MaxHops = s.MaxHops
-	if s.MaxHops < 0 || s.MaxHops > identity.MaxChain {
-		return nil, api.InvalidField("/max_hops", "is %d; it must be between 1 and %d", s.MaxHops, identity.MaxChain)
-	}
 	if err := a.PrepareSession(c); err != nil {
 		return nil, err
 	}
@@ -338,7 +350,7 @@ func approvalOf(agent, binding string, now identity.Instant) *identity.Approval 
 	return &identity.Approval{Agent: agent, Binding: binding, Status: identity.ApprovalApproved, Expires: now + 1}
 }
 
-// unreached is a refusal that comes before anybody asks a rule or a policy.
+// unreached is a refusal that comes before any rule or policy.
 func unreached(set *policy.Set, refusal *identity.Error) *policy.Explanation {
 	x := &policy.Explanation{Refusal: refusal}
 	for _, p := range set.Policies() {

@@ -54,7 +54,7 @@ func (a *handlers) decideApproved(c *api.Call, refusal error) error {
 	return unapproved(c, refused, answer, binding)
 }
 
-// outgrown refuses a yes that may cover more by now than whoever gave it was shown. While nodes of the first release may be
+// outgrown refuses an approval that may now cover more than the approver was shown. While nodes of the first release may be
 // in the cluster, an approval is for the words of a request, and what these leave open follows from the agent as it is.
 func outgrown(c *api.Call, yes *identity.Approval) *identity.Error {
 	open := yes.Scopes == "" || len(yes.Audience) == 0 || yes.Seconds == 0

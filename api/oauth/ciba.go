@@ -39,7 +39,7 @@ const (
 )
 
 // backchannel is POST /oauth2/bc-authorize (OpenID Connect CIBA section 7): an agent asks a human for an approval of a
-// session ahead of it. What no approval could make possible is refused here, so that nobody is asked for nothing.
+// session ahead of it. What no approval could make possible is refused here, so that no approver is asked in vain.
 func (a *handlers) backchannel(c *api.Call) error {
 	if err := c.ReadForm(); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (a *handlers) tokenForApproval(c *api.Call) error {
 	return err
 }
 
-// redeem fills in the request for a session from the approval that the client polls for, once somebody has said yes (CIBA
+// redeem fills in the request for a session from the approval that the client polls for, once it is approved (CIBA
 // section 10.1). The mint uses the approval up.
 func (a *handlers) redeem(c *api.Call) error {
 	id := c.FormText(formAuthRequestID)
@@ -129,7 +129,7 @@ func (a *handlers) redeem(c *api.Call) error {
 	}
 	approval, ok := c.View().Approval(id)
 	if !ok && mayBeYoung(c, id) {
-		return awaited("authorization_pending", "this node has not heard of the request yet")
+		return awaited("authorization_pending", "this node has not received the request yet")
 	}
 	if !ok || approval.Agent != c.Caller().Agent.Name {
 		return badGrant("there is no such auth_req_id of this client")
@@ -148,15 +148,15 @@ func (a *handlers) redeem(c *api.Call) error {
 		return api.OAuthError("expired_token", identity.Errorf(identity.CodeConflict, "the auth_req_id has expired").WithHint("ask again").WithApproval(id))
 	case approval.Status == identity.ApprovalPending:
 		if wait := a.paces.poll(id, a.Clock()); wait > 0 {
-			return awaited("slow_down", "nobody has decided yet, and the last poll was too short a time ago; leave "+
+			return awaited("slow_down", "the approval is pending, and the last poll was too short a time ago; leave "+
 				strconv.Itoa(int(wait/time.Second))+" seconds between two of them")
 		}
-		return awaited("authorization_pending", "nobody has decided yet")
+		return awaited("authorization_pending", "the approval is pending")
 	}
 	c.Session.Request.Agent, c.Session.Request.Credential = c.Caller().Agent, c.Caller().Credential
 	c.Session.Request.Requested, c.Session.Request.Audience = approval.Scopes, approval.Audience
 	if slices.Equal(approval.Audience, []string{c.View().Settings().Issuer}) {
-		c.Session.Request.Audience = nil // a session for no application, which nobody asks for by name
+		c.Session.Request.Audience = nil // a session for no application, which no client requests by name
 	}
 	c.Session.Request.TriggerReason, c.Session.Request.MaxSeconds = approval.Reason, approval.Seconds
 	if approval.Principal != "" {

@@ -81,7 +81,7 @@ func (a *handlers) presentedSession(c *api.Call, token []byte, parameter string)
 	}
 	if claims == nil {
 		return nil, api.UnacceptableToken(parameter, "it is no token of this server, has ended or was revoked").
-			WithHint("POST /api/v1/tokens/explain tells an auditor which")
+			WithHint("POST /api/v1/tokens/explain shows an auditor the cause")
 	}
 	if err := mayShow(c, claims.Confirmation, parameter); err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (a *handlers) actUnder(c *api.Call, id string) error {
 		return api.UnacceptableToken("subject_token", "there is no such delegation to this agent")
 	}
 	if strings.HasPrefix(delegation.Origin, identity.PrefixIssuer) {
-		return api.UnacceptableToken("subject_token", "an identity provider has lent this, and has to say so again for each session").
+		return api.UnacceptableToken("subject_token", "an identity provider has lent this, and must confirm it for each session").
 			WithHint("send a new identity assertion grant: grant_type=%s", grantJWTBearer)
 	}
 	principal, ok := c.View().Principal(delegation.Principal)
@@ -133,7 +133,7 @@ func appendExchangeFields(b []byte, _ *identity.Session) []byte {
 	return append(b, `,"issued_token_type":"`+typeAccessToken+`"`...)
 }
 
-// mayShow wants of a token that is bound to a key that the request proves to have that key: a stolen one is worth nothing
+// mayShow checks that the request proves possession of a bound token's key: a stolen one is worth nothing
 // here either.
 func mayShow(c *api.Call, confirmation, parameter string) error {
 	if confirmation == "" || confirmation == c.Session.Request.Confirmation {

@@ -124,6 +124,6 @@ func (a *handlers) useGrant(c *api.Call, g *proofs.IdentityGrant) error {
 	case proofs.Full:
 		return api.UsesFull()
 	}
-	return identity.Errorf(identity.CodeNotFresh, "too few nodes answer to tell whether the grant was used before").
+	return identity.Errorf(identity.CodeNotFresh, "too few nodes answer to determine whether the grant was used before").
 		WithHint("try again in a second with a new grant")
 }

@@ -11,6 +11,20 @@ import (
 // extraFields appends the members that one kind of response has beyond those of RFC 6749 section 5.1.
 type extraFields func(b []byte, session *identity.Session) []byte
 
+// decide asks policy, unless this node mints nothing at present.
+func (a *handlers) decide(c *api.Call) error {
+	if err := a.MayMint(c.View()); err != nil {
+		if identity.CodeOf(err) == identity.CodeAuditUnavailable {
+			a.NoteUnrecorded(c, errors.Unwrap(err))
+		}
+		return err
+	}
+	if err := a.PrepareSession(c); err != nil {
+		return err
+	}
+	return a.Policy.Decide(&c.Session.Request, &c.Session.Grant)
+}
+
 // mint signs the token that policy has granted, and responds. The audit record is queued first, so that it is written
 // while the token is signed. The token leaves only after the record, and the lease is checked last.
 func (a *handlers) mint(c *api.Call, status int, fields extraFields) error {
@@ -41,18 +55,4 @@ func (a *handlers) mint(c *api.Call, status int, fields extraFields) error {
 	api.NoStore(&c.HTTP().Response, status)
 	c.HTTP().Response.SetBody(c.Buf)
 	return nil
-}
-
-// decide asks policy, where anything may be minted at all.
-func (a *handlers) decide(c *api.Call) error {
-	if err := a.MayMint(c.View()); err != nil {
-		if identity.CodeOf(err) == identity.CodeAuditUnavailable {
-			a.NoteUnrecorded(c, errors.Unwrap(err))
-		}
-		return err
-	}
-	if err := a.PrepareSession(c); err != nil {
-		return err
-	}
-	return a.Policy.Decide(&c.Session.Request, &c.Session.Grant)
 }

@@ -15,7 +15,7 @@ import (
 
 // A proxy that protects an application passes each request's headers on to GET /oauth2/check, and lets the request through
 // if the status is 200. It is an introspection whose token is the request's own, so it needs the credential of the
-// application as well: otherwise whoever finds a token could ask whether it is still good, and the application's records
+// application as well: otherwise any finder of a token could ask whether it is still good, and the application's records
 // would not show it. The credential also names the application, which nothing in the agent's request can change.
 
 // proxyDemand is what the proxy's configuration wants of a request. Its texts lie in the request.
@@ -190,7 +190,7 @@ func (a *handlers) proveRequest(c *api.Call, want *proxyDemand, token []byte, cl
 	}
 	refused := api.AsError(badProof(err))
 	if refused.Code == identity.CodeProofInvalid && !a.TrustsProxy(api.PeerOf(c.HTTP())) {
-		refused.Message += "; what a proxy says of the request counts once its address is in public.trusted_proxies"
+		refused.Message += "; a proxy's forwarding headers count once its address is in public.trusted_proxies"
 	}
 	return refused
 }
@@ -208,7 +208,7 @@ func (a *handlers) useProxied(c *api.Call, proof *proofs.Proof) error {
 	case proofs.Full:
 		return api.UsesFull()
 	}
-	return identity.Errorf(identity.CodeNotFresh, "too few nodes answer to tell whether the DPoP proof was used before").
+	return identity.Errorf(identity.CodeNotFresh, "too few nodes answer to determine whether the DPoP proof was used before").
 		WithHint("try again in a second with a new proof")
 }
 

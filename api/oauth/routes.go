@@ -31,11 +31,11 @@ func (a *handlers) routes() []api.Route {
 		},
 		{
 			Method: "POST", Path: "/oauth2/introspect", Name: "introspect", Kind: api.KindOAuth, Media: api.MediaForm, Request: wire.IntrospectionForm{}, Response: wire.Introspection{}, Status: 200, Signed: wire.ContentTypeIntrospection,
-			Summary: "Ask whether a token is good for the calling application (RFC 7662; signed: RFC 9701)", Handler: a.introspect,
+			Summary: "Introspect a token for the calling application (RFC 7662; signed: RFC 9701)", Handler: a.introspect,
 		},
 		{
 			Method: "POST", Path: "/oauth2/introspect/batch", Name: "introspectBatch", Kind: api.KindOAuth, Request: wire.IntrospectionBatch{}, Response: wire.IntrospectionResults{}, Status: 200,
-			Summary: "Ask of up to 100 tokens at once, by HTTP Basic", Handler: a.introspectBatch,
+			Summary: "Introspect up to 100 tokens in one request, with HTTP Basic", Handler: a.introspectBatch,
 		},
 		{
 			Method: "GET", Path: "/oauth2/check", Name: "checkRequest", Kind: api.KindOAuth, Proxied: true, Status: 200,
@@ -45,7 +45,7 @@ func (a *handlers) routes() []api.Route {
 				{Name: paramMetadata, Doc: "URL of the application's metadata (RFC 9728), for the challenge", Type: "string"},
 				{Name: "uri", Doc: "path and query of the proxied request, not escaped; all that follows belongs to it", Type: "string"},
 			},
-			Summary: "For proxies: check the token of the request whose headers these are", Handler: a.checkRequest,
+			Summary: "Check the token of a proxied request", Handler: a.checkRequest,
 		},
 		{
 			Method: "POST", Path: "/oauth2/revoke", Name: "revokeToken", Kind: api.KindOAuth, Media: api.MediaForm, Request: wire.TokenForm{}, Status: 200,
@@ -58,20 +58,20 @@ func (a *handlers) routes() []api.Route {
 		{
 			Method: "GET", Path: authorizePath, Name: "authorize", Kind: api.KindPublic, Produces: api.MediaHTML, Status: 200,
 			Query:   []api.Param{{Name: "response_type", Doc: "none is supported", Type: "string"}},
-			Summary: "Say that people can't sign in; no response type is supported", Handler: a.authorizationEndpoint,
+			Summary: "Show that sign-in is not available; no response type is supported", Handler: a.authorizationEndpoint,
 		},
 		{
 			Method: "GET", Path: "/.well-known/jwks.json", Name: "jwks", Kind: api.KindPublic, Response: wire.JWKS{}, Status: 200, Unchanged: true, Open: true,
 			Query:   []api.Param{{Name: "alg", Doc: "only the keys for EdDSA or for ES256: some verifiers reject a set for one key of another kind", Type: "string"}},
-			Summary: "Public keys of all nodes (RFC 7517)", Handler: a.jwks,
+			Summary: "Get the public keys of all nodes (RFC 7517)", Handler: a.jwks,
 		},
 		{
 			Method: "GET", Path: "/.well-known/oauth-authorization-server", Name: "metadata", Kind: api.KindPublic, Response: wire.Metadata{}, Status: 200, Open: true,
-			Summary: "What this authorization server can do (RFC 8414)", Handler: a.metadata,
+			Summary: "Get the authorization server's metadata (RFC 8414)", Handler: a.metadata,
 		},
 		{
 			Method: "GET", Path: "/.well-known/openid-configuration", Name: "openidConfiguration", Kind: api.KindPublic, Response: wire.Metadata{}, Status: 200, Open: true,
-			Summary: "The same, where OpenID Connect libraries look for it", Handler: a.metadata,
+			Summary: "Get the same metadata at the OpenID Connect path", Handler: a.metadata,
 		},
 	}
 }

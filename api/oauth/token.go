@@ -150,7 +150,7 @@ func readAudience(c *api.Call) error {
 	return nil
 }
 
-// tokenType says how a token is to be used: by whoever bears it, or with proofs of a key (RFC 9449 section 5).
+// tokenType says how a token is to be used: as a bearer token, or with proofs of a key (RFC 9449 section 5).
 func tokenType(confirmation string) string {
 	if confirmation == "" {
 		return "Bearer"

@@ -27,13 +27,13 @@ func (a *handlers) routes() []api.Route {
 			Method: "GET", Path: "/api/v1/revocations/stream", Name: "streamRevocations", Kind: api.KindRead, Roles: validators, Applications: true,
 			Query:    []api.Param{{Name: "from", Doc: "an index up to which the client has everything; absent: begin with a snapshot of the set", Type: "integer"}},
 			Response: wire.RevocationEvent{}, Produces: api.MediaEvents, Status: 200,
-			Summary: "Follow the revocation set as server-sent events; also goes on from Last-Event-ID", Handler: a.streamRevocations,
+			Summary: "Follow the revocation set as server-sent events; resumes from Last-Event-ID", Handler: a.streamRevocations,
 		},
 		{
 			Method: "GET", Path: "/api/v1/revocations/lease", Name: "leaseRevocations", Kind: api.KindRead, Roles: validators, Applications: true,
 			Query:    []api.Param{{Name: "seen", Doc: "the index up to which the validator has everything", Type: "integer"}},
 			Response: wire.ValidatorLease{}, Status: 200,
-			Summary: "Tell how long a validator that follows the stream may trust itself", Handler: a.leaseRevocations,
+			Summary: "Get a lease for a validator that follows the stream", Handler: a.leaseRevocations,
 		},
 	}
 }

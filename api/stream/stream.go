@@ -29,7 +29,7 @@ func (a *handlers) streamRevocations(c *api.Call) error {
 	if err != nil {
 		return err
 	}
-	// Who can't vouch for its own state has nobody follow it.
+	// A node without a lease accepts no followers.
 	if err := a.RequireLease(c); err != nil {
 		return err
 	}
@@ -250,7 +250,7 @@ func (s *eventStream) wait(more <-chan struct{}) {
 	}
 }
 
-// goesOn ends the stream where this node can't vouch for its state any more, or the caller has lost the right to hear
+// goesOn ends the stream where this node has lost its lease, or the caller has lost the right to hear
 // of it. A validator would be told so by its next question for a lease as well.
 func (s *eventStream) goesOn() bool {
 	s.looked = time.Now()

@@ -118,7 +118,7 @@ func (a *handlers) eventRecord(c *api.Call, event *wire.AuditEvent) (*audit.Reco
 	return r, nil
 }
 
-// mayReport wants that the application is one that the session is for, or that the API token may run one of its agents.
+// mayReport checks that the application is one that the session is for, or that the API token may run one of its agents.
 func mayReport(c *api.Call, audience, agents []string) error {
 	if c.Caller().Application != nil {
 		for _, uri := range audience {

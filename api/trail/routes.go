@@ -24,24 +24,24 @@ func (a *handlers) routes() []api.Route {
 		{
 			Method: "POST", Path: path + "/events", Name: "reportEvent", Kind: api.KindMint, Roles: reporters,
 			Request: wire.AuditEvent{}, Response: wire.AuditReceipt{}, Status: 201,
-			Summary: "Report a tool call and what came of it: by an application with its own credentials (HTTP Basic), or by an API token", Handler: a.reportEvent,
+			Summary: "Report a tool call and its outcome, with an application's credentials or an API token", Handler: a.reportEvent,
 		},
 		{
 			Method: "GET", Path: path + "/checkpoints", Name: "listAuditCheckpoints", Kind: api.KindRead, Roles: api.Auditors,
-			Response: wire.AuditCheckpoints{}, Status: 200, Summary: "The signed checkpoints that all nodes hold of each other's logs, and the keys to check them by", Handler: a.auditCheckpoints,
+			Response: wire.AuditCheckpoints{}, Status: 200, Summary: "List the signed checkpoints of all nodes' logs, and the keys that verify them", Handler: a.auditCheckpoints,
 		},
 		{
 			Method: "GET", Path: path + "/proof", Name: "proveAudit", Kind: api.KindRead, Roles: api.Auditors,
-			Query:    []api.Param{{Name: "node", Doc: "whose log the record is in", Type: "string"}, {Name: "sequence", Doc: "its number there", Type: "integer"}},
-			Response: wire.AuditProof{}, Status: 200, Summary: "Prove that a record stands in a node's log, to somebody who has the node's public key", Handler: a.proveAudit,
+			Query:    []api.Param{{Name: "node", Doc: "the node that wrote the record", Type: "string"}, {Name: "sequence", Doc: "the record's sequence number", Type: "integer"}},
+			Response: wire.AuditProof{}, Status: 200, Summary: "Get a proof that a record is in a node's log; the node's public key verifies it", Handler: a.proveAudit,
 		},
 		{
 			Method: "GET", Path: path + "/sinks", Name: "listAuditSinks", Kind: api.KindRead, Roles: api.Watchers,
-			Response: wire.AuditSinks{}, Status: 200, Summary: "How far the records of each node have got to where they are sent", Handler: a.auditSinks,
+			Response: wire.AuditSinks{}, Status: 200, Summary: "Get the delivery progress of each node's sinks", Handler: a.auditSinks,
 		},
 		{
 			Method: "GET", Path: "/api/v1/sessions/{id}/audit", Name: "getSessionAudit", Kind: api.KindRead, Roles: api.Auditors, Query: api.Paging,
-			Response: wire.AuditPage{}, Status: 200, Summary: "Everything that was decided of a session, oldest first", Handler: a.sessionAudit,
+			Response: wire.AuditPage{}, Status: 200, Summary: "List a session's records, oldest first", Handler: a.sessionAudit,
 		},
 	}
 }
@@ -51,22 +51,22 @@ var reporters = []identity.Role{identity.RoleRuntime, identity.RoleOperator}
 
 // auditFilters are the members of a record that a question may name.
 var auditFilters = []api.Param{
-	{Name: "agent", Doc: "who acts, or any agent of the chain", Type: "string"},
-	{Name: "principal", Doc: "the person; autonomous for runs of nobody", Type: "string"},
-	{Name: "session", Doc: "only what was decided of this session", Type: "string"},
-	{Name: "kind", Doc: "kinds of records, separated by commas; all but segment and checkpoint where absent", Type: "string"},
+	{Name: "agent", Doc: "the acting agent, or any agent of the chain", Type: "string"},
+	{Name: "principal", Doc: "the person; autonomous for runs without a user", Type: "string"},
+	{Name: "session", Doc: "only records of this session", Type: "string"},
+	{Name: "kind", Doc: "kinds of records, separated by commas; by default all except segment and checkpoint", Type: "string"},
 	{Name: "tool", Doc: "only calls of this tool", Type: "string"},
 	{Name: "decision", Doc: "allowed or denied", Type: "string"},
 	{Name: "outcome", Doc: "success or failure", Type: "string"},
-	{Name: "policy", Doc: "that decided, or would have", Type: "string"},
-	{Name: "delegation", Doc: "on which the decision rests", Type: "string"},
-	{Name: "approval", Doc: "that was asked for, given or used", Type: "string"},
-	{Name: "credential", Doc: "that the caller proved itself with", Type: "string"},
-	{Name: "application", Doc: "that asked or reported", Type: "string"},
+	{Name: "policy", Doc: "the policy that decided, or would have", Type: "string"},
+	{Name: "delegation", Doc: "the delegation that the decision used", Type: "string"},
+	{Name: "approval", Doc: "the approval that was requested, decided or used", Type: "string"},
+	{Name: "credential", Doc: "the caller's credential", Type: "string"},
+	{Name: "application", Doc: "the application that asked or reported", Type: "string"},
 	{Name: "target", Doc: "what was acted on, such as agents/inbox-assistant; of hops, the session that they started from", Type: "string"},
 	{Name: "source_ip", Doc: "address of the caller", Type: "string"},
-	{Name: "request_id", Doc: "only what came of this request", Type: "string"},
-	{Name: "trace_id", Doc: "only what belongs to this trace", Type: "string"},
+	{Name: "request_id", Doc: "only records of this request", Type: "string"},
+	{Name: "trace_id", Doc: "only records of this trace", Type: "string"},
 }
 
 // auditWindow are the rest of a question's parameters.
