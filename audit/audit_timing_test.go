@@ -81,7 +81,7 @@ func BenchmarkAppend(b *testing.B) {
 			o.Sync = sync
 			o.RetainBytes = 256 << 20
 			l := openLog(b, o)
-			b.SetParallelism(128)
+			b.SetParallelism(64)
 			b.ReportAllocs()
 			done := reportRate(b)
 			b.RunParallel(func(pb *testing.PB) {

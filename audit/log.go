@@ -11,7 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/deputy-id/deputy/identity"
 )
@@ -131,10 +130,9 @@ func (l *Log) start() (err error) {
 func (l *Log) run() {
 	background, cancel := context.WithCancel(context.Background())
 	l.cancel = cancel
-	due := l.writer.due(time.Now())
 	go func() {
 		defer close(l.wrote)
-		l.writer.run(due)
+		l.writer.run()
 	}()
 	l.group.Go(func() { l.syncer.run(background) })
 	l.group.Go(func() { l.sealer.run(background) })
@@ -153,9 +151,6 @@ func (l *Log) begin(r *recovered) error {
 	now := l.options.Now()
 	w := newWriter(l)
 	l.writer = w
-	if l.options.Sync != SyncAlways {
-		l.queue.write = w.lend // else each write is a sync, too long for a caller who has given a time by which to give up
-	}
 	if r.state == nil {
 		l.began = identity.InstantOf(now)
 		var entropy [10]byte
@@ -239,63 +234,6 @@ func (l *Log) settleHead(r *recovered) error {
 		return nil // it is recorded, and once more after the next start
 	}
 	return os.Remove(filepath.Join(l.options.Dir, headLost))
-}
-
-// Append records a decision and returns once it is written: an answer may go out then. A nil error with FullDropAndCount
-// may also mean that the record was dropped and counted.
-func (l *Log) Append(ctx context.Context, r *Record) error {
-	t, err := l.Queue(ctx, r)
-	if err != nil {
-		return err
-	}
-	_, err = t.Wait(ctx)
-	return err
-}
-
-// Queue sets a record on its way and returns as soon as there is room for it, so that the caller can do something
-// else before it waits. It keeps nothing of the record. The order of records is that of their queueing.
-func (l *Log) Queue(ctx context.Context, r *Record) (Ticket, error) {
-	if err := r.validate(); err != nil {
-		return Ticket{}, err
-	}
-	buffer := l.bodies.Get().(*[]byte)
-	now := r.Time
-	if now.IsZero() {
-		now = identity.InstantOf(l.options.Now())
-	}
-	*buffer = appendBody((*buffer)[:0], r, now)
-	t, err := l.enqueue(ctx, *buffer, classOf(r))
-	l.bodies.Put(buffer)
-	return t, err
-}
-
-func (l *Log) enqueue(ctx context.Context, body []byte, c class) (Ticket, error) {
-	if l.options.Full == FullBlock {
-		return l.queue.put(ctx, body, c)
-	}
-	t, taken, err := l.queue.offer(body, c, l.options.Now())
-	if err == nil && !taken {
-		l.metrics.dropped.Inc()
-	}
-	return t, err
-}
-
-// note has the writer write a record of the log's own, and waits for it.
-func (l *Log) note(ctx context.Context, body []byte) error {
-	t, err := l.queue.put(ctx, body, ownClass)
-	if err != nil {
-		return err
-	}
-	_, err = t.Wait(ctx)
-	return err
-}
-
-// Failing returns why the log can't be written at present, or nil.
-func (l *Log) Failing() error {
-	if err := l.failing.Load(); err != nil {
-		return fmt.Errorf("%w: %w", ErrWrite, *err)
-	}
-	return nil
 }
 
 // Last returns the number and the hash of the newest record.

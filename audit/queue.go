@@ -7,19 +7,74 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/deputy-id/deputy/identity"
 )
 
-// queue is where records wait to be written: an arena that is filled while another is emptied. Whoever waits for a record
-// writes what has gathered, unless that is under way: then one write takes whatever came during the one before (group
-// commit).
+// Append records a decision and returns once it is written: an answer may go out then. A nil error with FullDropAndCount
+// may also mean that the record was dropped and counted.
+func (l *Log) Append(ctx context.Context, r *Record) error {
+	t, err := l.Queue(ctx, r)
+	if err != nil {
+		return err
+	}
+	_, err = t.Wait(ctx)
+	return err
+}
+
+// Queue sets a record on its way and returns as soon as there is room for it, so that the caller can do something
+// else before it waits. It keeps nothing of the record. The order of records is that of their queueing.
+func (l *Log) Queue(ctx context.Context, r *Record) (Ticket, error) {
+	if err := r.validate(); err != nil {
+		return Ticket{}, err
+	}
+	buffer := l.bodies.Get().(*[]byte)
+	now := r.Time
+	if now.IsZero() {
+		now = identity.InstantOf(l.options.Now())
+	}
+	*buffer = appendBody((*buffer)[:0], r, now)
+	t, err := l.enqueue(ctx, *buffer, classOf(r))
+	l.bodies.Put(buffer)
+	return t, err
+}
+
+func (l *Log) enqueue(ctx context.Context, body []byte, c class) (Ticket, error) {
+	if l.options.Full == FullBlock {
+		return l.queue.put(ctx, body, c)
+	}
+	t, taken, err := l.queue.offer(body, c, l.options.Now())
+	if err == nil && !taken {
+		l.metrics.dropped.Inc()
+	}
+	return t, err
+}
+
+// note has the writer write a record of the log's own, and waits for it.
+func (l *Log) note(ctx context.Context, body []byte) error {
+	t, err := l.queue.put(ctx, body, ownClass)
+	if err != nil {
+		return err
+	}
+	_, err = t.Wait(ctx)
+	return err
+}
+
+// Failing returns why the log can't be written at present, or nil.
+func (l *Log) Failing() error {
+	if err := l.failing.Load(); err != nil {
+		return fmt.Errorf("%w: %w", ErrWrite, *err)
+	}
+	return nil
+}
+
+// queue holds records for the writer. Callers fill one arena while the writer empties the other, so each write takes all
+// records that arrived during the previous one (group commit).
 type queue struct {
 	mostRecords int
 	mostBytes   int
 	patience    time.Duration // for contexts without a deadline
-	write       func()        // writes what has gathered, unless that is under way; nil where the writer alone may
 	wake        chan struct{} // holds one token while the writer has to look
-	unclaimed   *time.Timer   // wakes the writer for records that nobody waits for
-	crowd       crowd
 
 	mu      sync.Mutex
 	filling *arena
@@ -80,20 +135,11 @@ func (d *drops) add(more drops) {
 	d.till = more.till
 }
 
-// claimWithin is after how long the writer sees to a record that nobody has come to wait for.
-const claimWithin = 5 * time.Millisecond
-
 func newQueue(mostRecords, mostBytes int, patience time.Duration) *queue {
 	q := &queue{
 		mostRecords: mostRecords, mostBytes: mostBytes, patience: patience, wake: make(chan struct{}, 1),
 		filling: &arena{}, spare: &arena{},
 	}
-	q.unclaimed = time.AfterFunc(claimWithin, func() {
-		if q.len() > 0 {
-			q.nudge()
-		}
-	})
-	q.unclaimed.Stop()
 	q.tickets.New = func() any { return &waiter{done: make(chan result, 1)} }
 	return q
 }
@@ -149,7 +195,6 @@ func (q *queue) put(ctx context.Context, body []byte, c class) (Ticket, error) {
 		}
 		space := q.space
 		q.mu.Unlock()
-		q.nudge()
 		if _, ok := ctx.Deadline(); !ok && late == nil {
 			late = time.After(q.patience)
 		}
@@ -189,10 +234,7 @@ func (q *queue) add(body []byte, c class) Ticket {
 	a.waiters = append(a.waiters, w)
 	n := a.len()
 	q.mu.Unlock()
-	switch {
-	case n == 1 && q.write != nil:
-		q.unclaimed.Reset(claimWithin)
-	case n == 1 || n == q.mostRecords/2: // it is to be taken before it is full
+	if n == 1 {
 		q.nudge()
 	}
 	return Ticket{w: w, queue: q}
@@ -210,21 +252,6 @@ func (q *queue) nudge() {
 func (q *queue) take() (*arena, drops) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.swap()
-}
-
-// takeWithin is take where the records, each with so much beside its body, are no more than so many bytes together; else, and
-// where there are none, it returns nil.
-func (q *queue) takeWithin(bytes int64, each int) (*arena, drops) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if n := q.filling.len(); n == 0 || int64(len(q.filling.bodies)+n*each) > bytes {
-		return nil, drops{}
-	}
-	return q.swap()
-}
-
-func (q *queue) swap() (*arena, drops) {
 	taken, dropped := q.filling, q.dropped
 	q.filling, q.spare, q.dropped = q.spare, nil, drops{}
 	if q.space != nil {
@@ -245,7 +272,6 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.unclaimed.Stop()
 	if q.space != nil {
 		close(q.space)
 		q.space = nil
@@ -266,22 +292,22 @@ type Ticket struct {
 	queue *queue
 }
 
-// yields is how often a waiter lets others go first, where there are many or where he can't write himself. On a processor
-// with much to do the first time is over before all have queued their records, and the second after one of them has written
-// those.
+// yields is how often a caller yields before it blocks, which costs a timer and a wake-up. On a busy processor the other
+// callers queue during the first yield, and the writer writes during the second.
 const yields = 2
 
 // Wait returns once the record is written, with its sequence number, or 0 where it was dropped and counted. An error
 // is ErrWrite: it isn't in the log; or ErrUnknown, once ctx has ended or where the record was written and a sync that
 // it waits for has failed. A context without a deadline ends after Options.Patience.
-//
-// The caller may be the one who writes, for others as well, unless each write is synced. A write(2) that the disk holds up
-// then holds up this one caller for as long as it takes; everybody else who waits gives up in time. Syncs are left to others.
 func (t Ticket) Wait(ctx context.Context) (sequence uint64, err error) {
 	if t.w == nil {
 		return 0, nil
 	}
-	if r, ok := t.claim(ctx); ok {
+	for i := 0; i < yields && len(t.w.done) == 0; i++ {
+		runtime.Gosched()
+	}
+	if len(t.w.done) > 0 {
+		r := <-t.w.done
 		t.queue.tickets.Put(t.w)
 		return r.sequence, r.err
 	}
@@ -301,32 +327,6 @@ func (t Ticket) Wait(ctx context.Context) (sequence uint64, err error) {
 	}
 	// The writer will answer yet, so the waiter can't be used again.
 	return 0, fmt.Errorf("%w: %w", ErrUnknown, err)
-}
-
-// claim sees to it that the record is written, and returns what came of it where that is known without waiting: to let
-// others go first, or to write, costs less than to be woken.
-func (t Ticket) claim(ctx context.Context) (r result, ok bool) {
-	q := t.queue
-	for i := 0; i < yields && (q.write == nil || q.crowd.many.Load()); i++ {
-		if r, ok = t.answered(); ok {
-			return r, true
-		}
-		runtime.Gosched()
-	}
-	if r, ok = t.answered(); ok || q.write == nil || ctx.Err() != nil {
-		return r, ok
-	}
-	q.write()
-	return t.answered()
-}
-
-func (t Ticket) answered() (result, bool) {
-	select {
-	case r := <-t.w.done:
-		return r, true
-	default:
-		return result{}, false
-	}
 }
 
 var errImpatient = errors.New("it took too long")

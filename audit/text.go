@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"time"
 	"unicode/utf8"
 
 	"github.com/deputy-id/deputy/identity"
@@ -66,8 +67,9 @@ func appendInstant(dst []byte, at identity.Instant) []byte {
 	const last = 253402300799999 // 9999-12-31T23:59:59.999Z
 	ms := uint64(min(max(at, 0), last))
 	seconds, ms := ms/1000, ms%1000
-	days, seconds := seconds/86400, seconds%86400
-	year, month, day := civil(days)
+	y, m, d := time.Unix(int64(seconds), 0).UTC().Date()
+	year, month, day := uint64(y), uint64(m), uint64(d)
+	seconds %= 86400
 	dst = append(append(dst, pair(year/100)...), pair(year%100)...)
 	dst = append(append(dst, '-'), pair(month)...)
 	dst = append(append(dst, '-'), pair(day)...)
@@ -76,23 +78,6 @@ func appendInstant(dst []byte, at identity.Instant) []byte {
 	dst = append(append(dst, ':'), pair(seconds%60)...)
 	dst = append(dst, '.', byte('0'+ms/100))
 	return append(append(dst, pair(ms%100)...), 'Z')
-}
-
-// civil turns days since 1970 into a date of the Gregorian calendar. It counts years from March, so that the leap day is
-// the last of its year, in eras of 400 years, which are all equally long.
-func civil(days uint64) (year, month, day uint64) {
-	const era, toEpoch = 146097, 719468 // days of an era; from 0000-03-01 to 1970-01-01
-	days += toEpoch
-	inEra := days % era
-	yearOfEra := (inEra - inEra/1460 + inEra/36524 - inEra/146096) / 365
-	dayOfYear := inEra - (365*yearOfEra + yearOfEra/4 - yearOfEra/100)
-	shifted := (5*dayOfYear + 2) / 153 // 0 is March
-	day = dayOfYear - (153*shifted+2)/5 + 1
-	year = yearOfEra + days/era*400
-	if shifted < 10 {
-		return year, shifted + 3, day
-	}
-	return year + 1, shifted - 9, day
 }
 
 // pair spells a number below 100 with two digits.
@@ -104,40 +89,10 @@ func pair(n uint64) string {
 // parseInstant takes the one spelling that appendInstant writes.
 func parseInstant(text []byte) (identity.Instant, bool) {
 	const shape = "0000-00-00T00:00:00.000Z"
-	if len(text) != len(shape) {
+	var t time.Time
+	// The length and these two bytes exclude the other spellings that package time accepts.
+	if len(text) != len(shape) || text[19] != '.' || text[23] != 'Z' || t.UnmarshalText(text) != nil || t.Unix() < 0 {
 		return 0, false
 	}
-	var parts [7]uint64
-	n := 0
-	for i := range text {
-		switch digit := text[i] - '0'; {
-		case shape[i] == '0' && digit <= 9:
-			parts[n] = parts[n]*10 + uint64(digit)
-		case shape[i] != '0' && text[i] == shape[i]:
-			n++
-		default:
-			return 0, false
-		}
-	}
-	year, month, day, hour, minute, second, ms := parts[0], parts[1], parts[2], parts[3], parts[4], parts[5], parts[6]
-	if year < 1970 || month < 1 || month > 12 || day < 1 || hour > 23 || minute > 59 || second > 59 {
-		return 0, false
-	}
-	days := daysOf(year, month, day)
-	if y, m, d := civil(days); y != year || m != month || d != day { // the month has no such day
-		return 0, false
-	}
-	return identity.Instant((days*86400+hour*3600+minute*60+second)*1000 + ms), true
-}
-
-// daysOf is the way back from civil.
-func daysOf(year, month, day uint64) uint64 {
-	const era, toEpoch = 146097, 719468
-	if month <= 2 {
-		year--
-		month += 12
-	}
-	yearOfEra := year % 400
-	dayOfYear := (153*(month-3)+2)/5 + day - 1
-	return year/400*era + yearOfEra*365 + yearOfEra/4 - yearOfEra/100 + dayOfYear - toEpoch
+	return identity.Instant(t.UnixMilli()), true
 }

@@ -3,7 +3,7 @@ package audit
 import (
 	"errors"
 	"fmt"
-	"sync"
+	"runtime"
 	"time"
 
 	"github.com/deputy-id/deputy/identity"
@@ -16,15 +16,11 @@ const (
 	probeAfter = 250 * time.Millisecond
 )
 
-// writer gathers what has queued, gives each record its place in the chain, and writes all of it at once. It has a
-// goroutine for what is due by the clock and for what nobody waits for; else whoever waits for a record has his turn.
-// Nothing of it is shared but under turn, and through the catalog, the syncer and the queue.
+// writer is the one goroutine that writes the log. It takes all queued records, links them into the chain, and writes them
+// at once. It shares state only through the queue, the catalog and the syncer.
 type writer struct {
-	log    *Log
-	stop   chan struct{}  // closed once the queue takes no more
-	sooner chan time.Time // holds when something is due, where a caller's write has made that earlier
-
-	turn sync.Mutex // held by whoever writes
+	log  *Log
+	stop chan struct{} // closed once the queue takes no more
 
 	file    file
 	first   uint64    // of the segment
@@ -54,7 +50,40 @@ type failure struct {
 }
 
 func newWriter(l *Log) *writer {
-	return &writer{log: l, stop: make(chan struct{}), sooner: make(chan time.Time, 1), begun: time.Now(), signed: time.Now()}
+	return &writer{log: l, stop: make(chan struct{}), begun: time.Now(), signed: time.Now()}
+}
+
+// run writes batches and checkpoints until the log closes.
+func (w *writer) run() {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for stopping := false; !stopping; {
+		now := time.Now()
+		timer.Reset(w.due(now).Sub(now))
+		select {
+		case <-w.log.queue.wake:
+		case <-timer.C:
+		case <-w.stop:
+			stopping = true
+		}
+		runtime.Gosched() // runnable callers queue first, so a busy processor writes large batches
+		w.writeBatch(stopping)
+	}
+}
+
+// writeBatch writes the queued records, and then a checkpoint or a new segment if one is due.
+func (w *writer) writeBatch(stopping bool) {
+	a, dropped := w.log.queue.take()
+	w.dropped.add(dropped)
+	w.commit(a)
+	w.log.queue.giveBack(a)
+
+	now := time.Now()
+	aged := w.used() && now.Sub(w.begun) >= w.log.options.SegmentAge
+	unsigned := w.written.tree.size > 0 && (stopping || now.Sub(w.signed) >= w.log.options.CheckpointEvery)
+	if w.failure == nil && (aged || unsigned) {
+		w.fail(w.tidy(aged && !stopping), 0)
+	}
 }
 
 // used reports whether the segment holds more than its header and the checkpoint after it.
