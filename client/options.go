@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -16,8 +17,8 @@ type Option func(*Request)
 const fenceGrace = 5 * time.Second
 
 // Fenced has a write answer only when no node acts any more on what was before it. At most timeout is waited, in
-// whole seconds from 1 to 60; 0 is the node's default of 15. What the answer says of the fence, and with it the
-// header X-Deputy-Fenced, tells whether it came to that.
+// whole seconds from 1 to 60; 0 is the node's default of 15. The response body and the
+// header X-Deputy-Fenced report whether the fence was reached.
 func Fenced(timeout time.Duration) Option {
 	return func(r *Request) {
 		r.set("wait", wire.WaitFenced)
@@ -37,8 +38,8 @@ const defaultFence = 15 * time.Second
 // how tokens are signed while agents rely on one token for several applications.
 func Force() Option { return func(r *Request) { r.set("force", "true") } }
 
-// Compromised says of a removed node that its keys may be in wrong hands: whatever it signed is revoked. Of a deleted API
-// token it says that it has leaked: whatever it has made ends as well.
+// Compromised marks a secret as leaked. For a removed node, it revokes all tokens that the node signed. For a deleted API
+// token, it also revokes the objects that the token created.
 func Compromised() Option { return func(r *Request) { r.set("compromised", "true") } }
 
 // IfRevision has a change or a deletion made only if the object is still at the revision that was read: else it fails with
@@ -53,9 +54,10 @@ func IfRevision(revision uint64) Option {
 
 type optionsKey struct{}
 
-// With returns a context in which options change every request, for methods that take none.
+// With returns a context whose options apply to every request, for methods that take none. They follow the options of ctx.
 func With(ctx context.Context, options ...Option) context.Context {
-	return context.WithValue(ctx, optionsKey{}, options)
+	earlier, _ := ctx.Value(optionsKey{}).([]Option)
+	return context.WithValue(ctx, optionsKey{}, slices.Concat(earlier, options))
 }
 
 // inContext returns the request as the options of the context have it. The caller's own stays as it is.
@@ -68,7 +70,7 @@ func (r *Request) inContext(ctx context.Context) *Request {
 	return changed.with(options)
 }
 
-// DryRun has a deletion of an API token only say what it would end.
+// DryRun makes DeleteAPIToken report what it would revoke, and change nothing.
 func DryRun() Option { return func(r *Request) { r.set("dry_run", "true") } }
 
 // set adds a query parameter without touching a map that the caller may use again.
