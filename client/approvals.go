@@ -57,17 +57,17 @@ func (c *Client) RequestApproval(ctx context.Context, r wire.ApprovalRequest) (*
 	return write[wire.Approval](ctx, c, http.MethodPost, approvalsPath, nil, r)
 }
 
-// Approve says yes to what somebody else has asked for.
+// Approve approves another caller's request.
 func (c *Client) Approve(ctx context.Context, id, note string) (*wire.Approval, error) {
 	return write[wire.Approval](ctx, c, http.MethodPost, at(approvalsPath, id, "approve"), nil, wire.ApprovalDecision{Note: note})
 }
 
-// Deny says no, or takes back a yes that was not used yet.
+// Deny denies a request, or withdraws an unused approval.
 func (c *Client) Deny(ctx context.Context, id, note string) (*wire.Approval, error) {
 	return write[wire.Approval](ctx, c, http.MethodPost, at(approvalsPath, id, "deny"), nil, wire.ApprovalDecision{Note: note})
 }
 
-// Backchannel says what session an agent wants a human to approve.
+// Backchannel describes the session that an agent wants a human to approve.
 type Backchannel struct {
 	TokenOptions        // Bind is of the poll
 	Principal    string // on whose behalf; "": an autonomous run
@@ -97,7 +97,7 @@ func (c *Client) AskForApproval(ctx context.Context, agent Credentials, b Backch
 }
 
 // PollApproval gets the token for what was approved, once (CIBA section 10.1). An *Error whose OAuth is
-// authorization_pending or slow_down means that nobody has decided yet.
+// authorization_pending or slow_down means that the request is still pending.
 func (c *Client) PollApproval(ctx context.Context, agent Credentials, authRequestID string, bind *Key) (*wire.Token, error) {
 	form := url.Values{"grant_type": {grantCIBA}, "auth_req_id": {authRequestID}}
 	return oauth[wire.Token](ctx, c, &Request{Path: "/oauth2/token", Form: form, Bind: bind}, agent)

@@ -82,7 +82,7 @@ func (c *Client) AuditCheckpoints(ctx context.Context) (*wire.AuditCheckpoints, 
 	return get[wire.AuditCheckpoints](ctx, c, auditPath+"/checkpoints")
 }
 
-// AuditProof shows that a record stands in a node's log.
+// AuditProof returns a proof that a node's log contains a record.
 func (c *Client) AuditProof(ctx context.Context, node string, sequence uint64) (*wire.AuditProof, error) {
 	out := new(wire.AuditProof)
 	query := url.Values{"node": {node}, "sequence": {strconv.FormatUint(sequence, 10)}}
@@ -90,7 +90,7 @@ func (c *Client) AuditProof(ctx context.Context, node string, sequence uint64) (
 	return orNil(out, err)
 }
 
-// AuditSinks tells how far the records of each node have got to where they are sent.
+// AuditSinks returns the delivery progress of each node's sinks.
 func (c *Client) AuditSinks(ctx context.Context) (*wire.AuditSinks, error) {
 	return get[wire.AuditSinks](ctx, c, auditPath+"/sinks")
 }

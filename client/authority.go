@@ -58,7 +58,7 @@ func (c *Client) WithdrawDelegation(ctx context.Context, id, reason string, opti
 // CreateSession starts a session. The body is a *wire.SessionRequest, or a json.RawMessage. Credentials,
 // where given, are the agent's own; otherwise the API token's role decides.
 //
-// A lost answer is asked for again: the token that was lost with it is known to nobody and ends by itself.
+// A lost answer is asked for again: the token that was lost with it is never used and expires.
 func (c *Client) CreateSession(ctx context.Context, body any, agent *Credentials) (*wire.Session, error) {
 	out := new(wire.Session)
 	_, err := c.Do(ctx, &Request{

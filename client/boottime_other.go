@@ -8,7 +8,7 @@ import (
 )
 
 // newBootTime returns a clock that goes on while the machine is suspended, where there is no CLOCK_BOOTTIME. From one
-// reading to the next it goes on by what the monotonic or the wall clock did, whichever is more: the one stands still
+// reading to the next it goes on by what the monotonic or the wall clock did, whichever is more: the one stops
 // during suspend, the other may be set back. A wall clock that is set ahead ends leases early.
 func newBootTime() func() time.Duration {
 	var mu sync.Mutex

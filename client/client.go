@@ -1,7 +1,7 @@
 // Package client speaks to a Deputy cluster over HTTP.
 //
 // Every node answers every request, so a client is given several addresses and goes on to the next one
-// where a node can't be reached or says that it can't vouch for an answer. How often it tries is bounded,
+// where a node can't be reached or has no valid lease. How often it tries is bounded,
 // and a request that may have taken effect is only repeated where repeating it is harmless: replicated
 // writes carry an idempotency key for that.
 //
@@ -44,7 +44,7 @@ type Credentials struct {
 	Key    *Key // for the OAuth endpoints only, in place of the secret
 }
 
-// Options say whom to speak to and as whom.
+// Options configure the node addresses and the caller's identity.
 type Options struct {
 	// Addresses of nodes, as URLs or as host:port. A bare loopback address means http, any other https:
 	// a secret never crosses a network in clear text because a scheme was left out.
@@ -156,7 +156,7 @@ func (c *Client) Addresses() []string {
 	return texts
 }
 
-// Index is the newest log index that a node has told this client; every request asks for state at least
+// Index is the newest log index that a node has returned to this client; every request asks for state at least
 // that new.
 func (c *Client) Index() uint64 { return c.index.Load() }
 

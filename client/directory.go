@@ -75,7 +75,7 @@ func (c *Client) KillAgent(ctx context.Context, name string, kill wire.KillReque
 	return repeat[wire.Kill](ctx, c, at(agentsPath, name, "revoke"), flagQuery("dry_run", dryRun), kill, options...)
 }
 
-// AgentAccess says what an agent may get right now, and why.
+// AgentAccess reports what an agent may get right now, and why.
 func (c *Client) AgentAccess(ctx context.Context, name string) (*wire.Access, error) {
 	return get[wire.Access](ctx, c, at(agentsPath, name, "access"))
 }
@@ -177,13 +177,13 @@ func (c *Client) RevokeApplicationCredential(ctx context.Context, name, id, reas
 	return write[wire.Deleted](ctx, c, http.MethodDelete, at(applicationsPath, name, "credentials", id), reasonQuery(reason), nil, options...)
 }
 
-// Bulk makes many objects in one write: a *wire.Bulk, or a json.RawMessage. The answer says how each fared.
+// Bulk makes many objects in one write: a *wire.Bulk, or a json.RawMessage. The answer has a result for each object.
 // With ensurePrincipal a delegation makes its principal where there is none.
 func (c *Client) Bulk(ctx context.Context, body any, ensurePrincipal bool) (*wire.BulkAnswer, error) {
 	return write[wire.BulkAnswer](ctx, c, http.MethodPost, "/api/v1/bulk", flagQuery("ensure_principal", ensurePrincipal), body)
 }
 
-// reasonBody leaves the body out where there is nothing to say.
+// reasonBody leaves the body out if the reason is empty.
 func reasonBody(reason string) any {
 	if reason == "" {
 		return nil

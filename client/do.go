@@ -53,7 +53,7 @@ type Answer struct {
 }
 
 // Do sends a request and reads the JSON answer into out, which may be nil. It fails with an *Error where a
-// node says no, and with an *UnreachableError where none answers.
+// node refuses, and with an *UnreachableError where none answers.
 func (c *Client) Do(ctx context.Context, r *Request, out any) (*Answer, error) {
 	r = r.inContext(ctx)
 	body, contentType, err := r.encode()
@@ -138,7 +138,7 @@ func (r *Request) signs() bool {
 	return r.Bind != nil || r.Credentials != nil && r.Credentials.Key != nil
 }
 
-// nonceAttempts are enough where one name leads to nodes of two versions, of which the older take no nonce but their own.
+// nonceAttempts are enough where one name leads to nodes of two versions: older nodes accept only their own nonces.
 const nonceAttempts = 3
 
 // prove is attempt, again where the node wants another nonce in the DPoP proof (RFC 9449 section 8).
@@ -235,7 +235,7 @@ func (c *Client) attempt(ctx context.Context, address *url.URL, r *Request, s *s
 	}, nil
 }
 
-// sign says who asks, and what state the answer must be as new as.
+// sign adds the caller's credentials and the minimum log index.
 func (c *Client) sign(request *http.Request, who *Credentials) {
 	request.Header.Set("User-Agent", c.userAgent)
 	if index := c.index.Load(); index > 0 {
@@ -250,7 +250,7 @@ func (c *Client) sign(request *http.Request, who *Credentials) {
 	}
 }
 
-// scheme tells an API token from an ID token, which is a JWT.
+// scheme distinguishes an API token from an ID token, which is a JWT.
 func scheme(token string) string {
 	if strings.Count(token, ".") == 2 {
 		return "Bearer"
@@ -282,7 +282,7 @@ func (r *Request) encode() (body []byte, contentType string, err error) {
 	return body, contentType, nil
 }
 
-// outOfTime says how a call stood when its context ended. One that was called off is no failure of the nodes.
+// outOfTime returns the error of a call after its context ended. One that was called off is no failure of the nodes.
 func outOfTime(ctx context.Context, refused *Error, failures []Failure, repeatable bool) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
@@ -302,7 +302,7 @@ func (e *answerError) Unwrap() error { return e.error }
 // reads reports whether a request of the method changes nothing.
 func reads(method string) bool { return method == http.MethodGet || method == http.MethodHead }
 
-// unless returns the refusal, or where an earlier attempt may have changed something one that doesn't say that
+// unless returns the refusal, or where an earlier attempt may have changed something one that doesn't claim that
 // nothing was done.
 func (e *Error) unless(begun bool) *Error {
 	if e == nil || !begun || e.Code == identity.CodeOutcomeUnknown {
@@ -310,12 +310,12 @@ func (e *Error) unless(begun bool) *Error {
 	}
 	doubtful := *e
 	doubtful.Code = identity.CodeOutcomeUnknown
-	doubtful.Detail = "the answer to an earlier attempt was lost, so it may or may not have been made; the last one said: " + e.Detail
+	doubtful.Detail = "the answer to an earlier attempt was lost, so it may or may not have been made; the last attempt returned: " + e.Detail
 	doubtful.Hint = "read the object, or repeat the request with the same Idempotency-Key"
 	return &doubtful
 }
 
-// another reports whether another node, or the same one a little later, may well say yes.
+// another reports whether another node, or the same one a little later, may succeed.
 func (e *Error) another(repeatable bool) bool {
 	switch e.Code {
 	case identity.CodeNotFresh, identity.CodeNoLeader, identity.CodeOverloaded, identity.CodeStaleIndex, identity.CodeDraining:

@@ -12,7 +12,7 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// Error is a node's answer that says no. errors.As also finds the *identity.Error within, so that
+// Error is a node's refusal. errors.As also finds the *identity.Error within, so that
 // identity.CodeOf works on both sides of the wire.
 type Error struct {
 	Status     int
@@ -24,7 +24,7 @@ type Error struct {
 	Policy     string        // the policy that refused, or agrees with the refusal
 	Approval   string        // what a human is asked to approve, or has denied
 	RequestID  string        // what to look for in the node's log
-	RetryAfter time.Duration // 0: the node did not say
+	RetryAfter time.Duration // 0: the node sent none
 	Address    string        // the node that answered
 }
 
@@ -57,7 +57,7 @@ func (e *Error) Unwrap() error {
 	return &identity.Error{Code: e.Code, Message: e.Detail, Hint: e.Hint, Fields: e.Fields, Policy: e.Policy, Approval: e.Approval}
 }
 
-// UnreachableError says that no node answered at all.
+// UnreachableError reports that no node answered at all.
 type UnreachableError struct {
 	Failures []Failure // the last one of each address, in the order of the addresses
 	// Unknown is set where a request may have arrived and its answer was lost, and it could not be repeated.
@@ -97,7 +97,7 @@ func (e *UnreachableError) Unwrap() []error {
 	return causes
 }
 
-// refusal reads an answer that says no: a problem document, an OAuth error, or whatever stands in between.
+// refusal reads an error response: a problem document, an OAuth error, or a proxy's response.
 func refusal(address string, response *http.Response, body []byte) *Error {
 	e := &Error{
 		Status:     response.StatusCode,

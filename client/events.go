@@ -37,7 +37,7 @@ type RevocationEvent struct {
 // EventHeartbeat is the type of what is a comment on the wire: nothing has happened, up to Index where that is set.
 const EventHeartbeat = "heartbeat"
 
-// StreamEndError says why a node has hung up by itself.
+// StreamEndError explains why a node has hung up by itself.
 type StreamEndError struct {
 	Address string
 	Code    string // wire.EndShutdown, wire.EndBehind, or the code of an error
@@ -54,7 +54,7 @@ var (
 	errStreamOver = errors.New("the connection ended in the middle of the stream")
 )
 
-// position is how far somebody has followed the stream.
+// position is how far a reader has followed the stream.
 type position struct {
 	log   string // "" before the first event
 	index uint64 // up to here they have everything
@@ -116,7 +116,7 @@ func (c *Client) readStream(ctx context.Context, address *url.URL, who *Credenti
 				limit = missedHeartbeats*time.Duration(e.Heartbeat)*time.Millisecond + time.Second
 			}
 			if at.log != "" && at.log != e.Log {
-				at.index = 0 // an index of another log says nothing
+				at.index = 0 // an index of another log is meaningless
 			}
 			at.log = e.Log
 			if err := each(e); err != nil {

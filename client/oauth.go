@@ -27,11 +27,11 @@ type TokenOptions struct {
 	Audience           []string // application ids or audience URIs
 	TriggerReason      string
 	MaxDurationSeconds int64 // 0: as long as the agent's sessions may last
-	// Bind has the token be of use only together with proofs of this key (RFC 9449); nil: whoever bears it may use it.
+	// Bind has the token be of use only together with proofs of this key (RFC 9449); nil: a bearer token.
 	Bind *Key
 }
 
-// Exchange says what a token is exchanged for one of the agent's own: a user's ID token (TypeIDToken), a delegation's id
+// Exchange describes the subject of a token exchange: a user's ID token (TypeIDToken), a delegation's id
 // (TypeDelegation), or the token of a parent session, for a sub-agent (TypeAccessToken).
 type Exchange struct {
 	Subject     string
@@ -109,7 +109,7 @@ func oauth[T any](ctx context.Context, c *Client, r *Request, who Credentials) (
 	return orNil(out, err)
 }
 
-// Metadata tells what the cluster can do, and its issuer (RFC 8414).
+// Metadata returns the cluster's capabilities and issuer (RFC 8414).
 func (c *Client) Metadata(ctx context.Context) (*wire.Metadata, error) {
 	return get[wire.Metadata](ctx, c, "/.well-known/oauth-authorization-server")
 }

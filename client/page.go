@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// List says which part of a list is wanted.
+// List selects a page of a list.
 type List struct {
 	Limit int    // items in one answer; 0 leaves it to the node
 	After string // cursor: Page.Next of the page before
@@ -58,7 +58,7 @@ func All[T any](ctx context.Context, l List, get func(context.Context, List) (*P
 					return
 				}
 			}
-			// A cursor that stands still would be a node's fault and a loop without end here.
+			// A cursor that does not advance would be a node's fault and a loop without end here.
 			if p.Next == "" || p.Next == l.After {
 				return
 			}

@@ -49,17 +49,17 @@ func ifRevision(revision uint64) url.Values {
 	return url.Values{"if_revision": {strconv.FormatUint(revision, 10)}}
 }
 
-// PolicyHits tells what a policy has denied, or in mode monitor would have, at all nodes since they were started.
+// PolicyHits reports what a policy has denied, or in mode monitor would have, at all nodes since they were started.
 func (c *Client) PolicyHits(ctx context.Context, id string) (*wire.PolicyHits, error) {
 	return get[wire.PolicyHits](ctx, c, at(policiesPath, id, "hits"))
 }
 
-// AllPolicyHits tells it of each policy, in totals.
+// AllPolicyHits returns the totals of PolicyHits for every policy.
 func (c *Client) AllPolicyHits(ctx context.Context) (*wire.PolicyHitsList, error) {
 	return get[wire.PolicyHitsList](ctx, c, "/api/v1/policy-hits")
 }
 
-// Simulate tells what would come of a request, also with policies that are only drafts. The body is a
+// Simulate distinguishes what would come of a request, also with policies that are only drafts. The body is a
 // *wire.SimulateRequest, or a json.RawMessage.
 func (c *Client) Simulate(ctx context.Context, body any) (*wire.Simulation, error) {
 	return repeat[wire.Simulation](ctx, c, at(policiesPath, "simulate"), nil, body)

@@ -8,13 +8,13 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 )
 
-// Replay tells what drafts would make of what the audit trail has recorded: as much of it as one answer goes through. Its
+// Replay evaluates recorded requests again with draft policies. One call covers one part of the audit trail. Its
 // Cursor, and From and To, go into the next question.
 func (c *Client) Replay(ctx context.Context, r wire.ReplayRequest, drafts []wire.PolicyRequest) (*wire.Replay, error) {
 	return repeat[wire.Replay](ctx, c, at(policiesPath, "simulate"), nil, &wire.SimulateRequest{Policies: drafts, Replay: &r})
 }
 
-// ReplayAll goes through all of it, and sums up. Where a node does not answer any more the sum is not complete, and says
+// ReplayAll replays the whole period and adds up the parts. If a node stops responding, the result is incomplete and shows
 // which one is missing.
 func (c *Client) ReplayAll(ctx context.Context, r wire.ReplayRequest, drafts []wire.PolicyRequest) (*wire.Replay, error) {
 	var all *wire.Replay

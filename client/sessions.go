@@ -10,7 +10,7 @@ import (
 
 const sessionsPath = "/api/v1/sessions"
 
-// Session tells what is known of a session, and whether it was revoked.
+// Session returns a session and its revocation status.
 func (c *Client) Session(ctx context.Context, id string) (*wire.SessionState, error) {
 	return get[wire.SessionState](ctx, c, at(sessionsPath, id))
 }
@@ -57,7 +57,7 @@ func (c *Client) EndSession(ctx context.Context, id, reason string, options ...O
 	return end[wire.Revocation](ctx, c, at(sessionsPath, id), reasonQuery(reason), options)
 }
 
-// EndSessionsOf ends all sessions of an agent or of a principal, of whom the filter names one, and nothing else: new ones
+// EndSessionsOf ends all sessions of the one agent or principal that the filter names: new ones
 // may start at once.
 func (c *Client) EndSessionsOf(ctx context.Context, f SessionFilter, reason string, options ...Option) (*wire.SessionsEnded, error) {
 	query := f.add(url.Values{})
@@ -67,7 +67,7 @@ func (c *Client) EndSessionsOf(ctx context.Context, f SessionFilter, reason stri
 	return end[wire.SessionsEnded](ctx, c, sessionsPath, query, options)
 }
 
-// CountSessionsOf tells how many sessions EndSessionsOf would end, and changes nothing.
+// CountSessionsOf reports how many sessions EndSessionsOf would end, and changes nothing.
 func (c *Client) CountSessionsOf(ctx context.Context, f SessionFilter) (*wire.SessionsEnded, error) {
 	query := f.add(url.Values{"dry_run": {"true"}})
 	return end[wire.SessionsEnded](ctx, c, sessionsPath, query, nil)

@@ -74,7 +74,7 @@ func (c *Client) RestoreSnapshot(ctx context.Context, open func() (io.ReadCloser
 	return orNil(restored, err)
 }
 
-// declined reads why a node said no, and whether another one may say yes.
+// declined reads why a node refused, and whether another one may succeed.
 func declined(address string, response *http.Response) (again bool, err error) {
 	text, err := io.ReadAll(io.LimitReader(response.Body, wire.MaxBodyBytes))
 	if err != nil {
@@ -84,7 +84,7 @@ func declined(address string, response *http.Response) (again bool, err error) {
 	return no.Code == identity.CodeNotLeader || no.another(true), no
 }
 
-// eachNode asks one node after the other, in the rounds and with the pauses of Do, while it is told to go on.
+// eachNode asks one node after the other, in the rounds and with the pauses of Do, until the callback stops it.
 func (c *Client) eachNode(ctx context.Context, ask func(address string) (again bool, err error)) error {
 	failures := make([]Failure, len(c.addresses))
 	wait := firstPause

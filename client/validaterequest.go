@@ -80,7 +80,7 @@ func unproved(c *Claims, detail string) error {
 func (v *Validator) proved(c *Claims, shown *Shown) error {
 	switch {
 	case len(shown.URLs) == 0:
-		return unproved(c, "it is bound to a key, and nobody told this validator the URLs that proofs must be for: set ValidatorOptions.URLs")
+		return unproved(c, "it is bound to a key, but this validator has no URLs to check proofs against: set ValidatorOptions.URLs")
 	case len(shown.Proofs) != 1:
 		return unproved(c, "it is bound to a key: the request must have one DPoP header, with a proof")
 	}

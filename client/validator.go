@@ -16,14 +16,14 @@ import (
 	"github.com/deputy-id/deputy/tokens"
 )
 
-// ErrNotFresh says that a validator can't tell right now whether a token is good: answer 503, not 401. What wraps it
-// says why.
-var ErrNotFresh = errors.New("this validator can't vouch for what it knows right now")
+// ErrNotFresh reports that a validator cannot check tokens right now: answer 503, not 401. What wraps it
+// explains why.
+var ErrNotFresh = errors.New("this validator cannot check tokens right now")
 
-// Claims are what a token says. They are shared and must not be changed.
+// Claims are the contents of a token. They are shared and must not be changed.
 type Claims = tokens.Claims
 
-// TokenError says that a token is not good, and why: answer 401. Tell whoever presented it no more than that.
+// TokenError reports why a token is invalid. Respond with 401, and do not reveal the reason to the caller.
 type TokenError = tokens.VerifyError
 
 // Reasons of a TokenError beside those of package tokens.
@@ -61,7 +61,7 @@ const cachedTokens = 1 << 13
 // Validator checks tokens in this process, without asking a node about any of them.
 //
 // It follows the public keys and the revocation stream, and trusts itself only while it holds a lease: proof, by a
-// node that holds one itself, that it has heard of everything that was committed at some instant less than the
+// node that holds one itself, that it has received everything that was committed at some instant less than the
 // cluster's lease ago. The lease is counted from when it was asked for, on a clock that goes on through suspend, and is
 // looked at as the last thing before a yes. So where the nodes can't be reached, or this process was paused, Validate
 // fails with ErrNotFresh; it accepts no token whose revocation was committed longer ago than that lease.
@@ -100,7 +100,7 @@ type lease struct {
 	until time.Duration // 0: none
 }
 
-// NewValidator makes a validator. It asks nobody anything: Run does.
+// NewValidator makes a validator. It sends no requests before Run.
 func NewValidator(o ValidatorOptions) (*Validator, error) {
 	switch {
 	case o.Client == nil:
@@ -142,8 +142,8 @@ func NewValidator(o ValidatorOptions) (*Validator, error) {
 }
 
 // Validate returns the claims of a token that is good now. Its error is a *TokenError where the token is not good, and
-// wraps ErrNotFresh where that can't be told. A token that is bound to a key (RFC 9449) is refused: see
-// ValidateRequest. It waits only where the token names a key that was never heard of, until the keys have been asked
+// wraps ErrNotFresh if the token cannot be checked. A token that is bound to a key (RFC 9449) is refused: see
+// ValidateRequest. It waits only where the token names a key that is unknown, until the keys have been asked
 // for or ctx ends.
 func (v *Validator) Validate(ctx context.Context, token string) (*Claims, error) {
 	return v.validate(ctx, token, func(c *Claims) error {
@@ -156,7 +156,7 @@ func (v *Validator) Validate(ctx context.Context, token string) (*Claims, error)
 
 // validate checks the token, what is asked of it besides, and last the lease.
 func (v *Validator) validate(ctx context.Context, token string, also func(*Claims) error) (*Claims, error) {
-	held := v.lease.Load() // noted first: one that is won meanwhile says nothing of what was looked at before
+	held := v.lease.Load() // noted first: one that is won meanwhile does not cover the earlier checks
 	claims, err := v.authentic(ctx, token)
 	if err != nil {
 		return nil, err
@@ -192,7 +192,7 @@ func (v *Validator) authentic(ctx context.Context, token string) (*Claims, error
 	if err == nil || !namesUnknownKey(err) {
 		return claims, err
 	}
-	// A node may have joined since. Only keys that were asked for after the token was shown can say that none has.
+	// A node may have joined since. Only keys that were asked for after the token was shown can prove that none has.
 	failed := v.keys.refresh(ctx, v.index())
 	claims, err = v.verify(token)
 	if failed != nil && namesUnknownKey(err) {
@@ -217,13 +217,13 @@ func (v *Validator) verify(token string) (*Claims, error) {
 	return v.verifier.Verify(*text)
 }
 
-// notFresh says why there is no lease.
+// notFresh explains why there is no lease.
 func (v *Validator) notFresh() error {
 	s := v.State()
 	return fmt.Errorf("%w: %s", ErrNotFresh, s.Reason)
 }
 
-// ValidatorState is how a validator stands, for people and for health checks.
+// ValidatorState is the status of a validator, for people and for health checks.
 type ValidatorState struct {
 	Fresh     bool
 	Remaining time.Duration // of the lease
@@ -248,7 +248,7 @@ func (v *Validator) State() ValidatorState {
 	case v.at.index == 0 && v.streamErr != nil:
 		s.Reason = v.streamErr.Error()
 	case v.at.index == 0:
-		s.Reason = "it is being told what is revoked"
+		s.Reason = "it is loading the revocation set"
 	case !v.keys.known():
 		s.Reason = v.keys.why()
 	case v.lease.Load().until == 0:

@@ -170,7 +170,7 @@ func TestPausedProcessFailsClosedAtOnce(t *testing.T) {
 	clock.leap(4 * time.Second)
 	_, err = v.Validate(t.Context(), token)
 	require.ErrorIs(t, err, client.ErrNotFresh)
-	require.ErrorContains(t, err, "can't vouch")
+	require.ErrorContains(t, err, "cannot check tokens")
 	require.False(t, v.State().Fresh)
 
 	n.set(func() { n.valid = 10 * time.Second })

@@ -25,7 +25,7 @@ const (
 	// keysEvery is how often the keys are asked for. A new one is known at the nodes before it is used, so that this
 	// is only for what none of the tokens has named so far.
 	keysEvery = 30 * time.Second
-	// keysPause bounds how often they are asked for because a token names one that is not known: whoever makes up keys
+	// keysPause bounds how often they are asked for because a token names one that is not known: a caller that invents keys
 	// must not have this process ask for them without end.
 	keysPause = time.Second
 	// keysWait is how long one node may take to answer.
@@ -37,7 +37,7 @@ const (
 // issuerKeys are the public keys of all nodes, and the issuer that they sign for.
 type issuerKeys struct {
 	client *Client
-	fixed  string // issuer that was configured; "" where it is the nodes' to say
+	fixed  string // issuer that was configured; "" if the nodes provide it
 	latest atomic.Pointer[keySet]
 	kick   chan struct{} // asks keep to ask at once
 
@@ -71,10 +71,10 @@ func newIssuerKeys(c *Client, issuer string) *issuerKeys {
 func (k *issuerKeys) ring() *tokens.Keyring { return k.latest.Load().ring }
 func (k *issuerKeys) issuer() string        { return k.latest.Load().issuer }
 
-// known reports whether keys have been heard of.
+// known reports whether keys have been received.
 func (k *issuerKeys) known() bool { return k.latest.Load().ring != nil }
 
-// why says why they have not.
+// why explains why they have not.
 func (k *issuerKeys) why() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -131,10 +131,10 @@ func (k *issuerKeys) keep(ctx context.Context, index func() uint64, logger *slog
 	}
 }
 
-// errAskedLately says that the keys may be older than the question.
+// errAskedLately reports that the keys may be older than the question.
 var errAskedLately = errors.New("they were asked for a moment ago, and are not again so soon")
 
-// refresh asks the nodes for their keys. It returns nil if a node that can vouch for its own, and has come to the index,
+// refresh asks the nodes for their keys. It returns nil if a node that holds a valid lease, and has come to the index,
 // has answered a question that was put after this call.
 func (k *issuerKeys) refresh(ctx context.Context, index uint64) error {
 	k.mu.Lock()
@@ -147,7 +147,7 @@ func (k *issuerKeys) refresh(ctx context.Context, index uint64) error {
 		round, mine = &keyRound{done: make(chan struct{})}, true
 		k.round, k.began = round, time.Now()
 		era := k.era
-		// On its own: whoever gives up first must not take it from the others.
+		// On its own: a caller that gives up must not cancel it for the others.
 		go k.ask(context.WithoutCancel(ctx), round, era, index)
 	}
 	k.mu.Unlock()
@@ -237,7 +237,7 @@ func keyring(published *wire.JWKS) (*tokens.Keyring, error) {
 
 var errUnchanged = errors.New("unchanged")
 
-// document reads a public JSON document of a node that can vouch for it and has come to the index.
+// document reads a public JSON document of a node that holds a valid lease and has come to the index.
 func (c *Client) document(ctx context.Context, address *url.URL, path, etag string, index uint64, out any) (newTag string, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String()+path, nil)
 	if err != nil {
@@ -245,7 +245,7 @@ func (c *Client) document(ctx context.Context, address *url.URL, path, etag stri
 	}
 	request.Header.Set("User-Agent", c.userAgent)
 	request.Header.Set("Accept", "application/json")
-	request.Header.Set("Cache-Control", "no-cache") // what somebody on the way has kept must be asked for again
+	request.Header.Set("Cache-Control", "no-cache") // bypass the caches of proxies
 	if etag != "" {
 		request.Header.Set("If-None-Match", etag)
 	}
@@ -264,7 +264,7 @@ func (c *Client) document(ctx context.Context, address *url.URL, path, etag stri
 	case response.StatusCode != http.StatusOK && response.StatusCode != http.StatusNotModified:
 		return "", refusal(address.String(), response, text)
 	case response.Header.Get(wire.HeaderFresh) == "false":
-		return "", errors.New("it can't vouch for what it knows right now")
+		return "", errors.New("it has no valid lease")
 	case response.StatusCode == http.StatusNotModified:
 		return "", errUnchanged
 	case len(text) > maxDocument:

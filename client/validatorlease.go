@@ -96,7 +96,7 @@ func (v *Validator) ask(ctx context.Context, address *url.URL) (granted grantedL
 		return granted, err
 	}
 	v.client.sign(request, v.who)
-	request.Header.Del(wire.HeaderIndex) // the answer says how far one must be
+	request.Header.Del(wire.HeaderIndex) // the answer reports how far one must be
 	// Sent back with the answer, which proves that it is one to this question and to no earlier one.
 	id := rand.Text()
 	request.Header.Set(wire.HeaderRequestID, id)

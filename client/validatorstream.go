@@ -21,7 +21,7 @@ const (
 )
 
 // Run follows the keys and the stream and renews the lease until ctx ends, and returns nil then. What goes wrong
-// meanwhile it tries again for as long as that takes; Validate and State say what it is.
+// meanwhile it tries again for as long as that takes; Validate and State report the cause.
 func (v *Validator) Run(ctx context.Context) error {
 	if !v.running.CompareAndSwap(false, true) {
 		return errors.New("the validator runs already")
@@ -47,7 +47,7 @@ func (v *Validator) follow(ctx context.Context) {
 		at := v.at
 		v.mu.Unlock()
 		err := v.client.follow(stream, address, v.who, &at, func(e *RevocationEvent) error {
-			failed.heard(e)
+			failed.received(e)
 			v.apply(address.String(), e, at)
 			return nil
 		})
@@ -66,7 +66,7 @@ func (v *Validator) follow(ctx context.Context) {
 	}
 }
 
-// apply takes an event into the set, and only then says how far that has come.
+// apply takes an event into the set, and only then advances the index.
 func (v *Validator) apply(node string, e *RevocationEvent, at position) {
 	for i := range e.Entries {
 		h := &e.Entries[i]

@@ -9,7 +9,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 )
 
-// WatchOptions say what of the revocation stream is wanted.
+// WatchOptions select a part of the revocation stream.
 type WatchOptions struct {
 	// From is the index up to which everything is known; 0 begins with the whole set.
 	From uint64
@@ -28,7 +28,7 @@ func (c *Client) Watch(ctx context.Context, o WatchOptions, each func(*Revocatio
 	for n := int(c.preferred.Load()); ; n++ {
 		address := c.addresses[n%len(c.addresses)]
 		err := c.follow(ctx, address, o.Credentials, &at, func(e *RevocationEvent) error {
-			failed.heard(e)
+			failed.received(e)
 			mine = each(e)
 			return mine
 		})
@@ -52,18 +52,18 @@ func (c *Client) Watch(ctx context.Context, o WatchOptions, each func(*Revocatio
 // watchTries is how often in a row each node may fail before Watch gives up: about a minute.
 const watchTries = 15
 
-// failures count streams in a row that came to nothing, and say how long to wait before the next.
+// failures count streams in a row that came to nothing, and determine how long to wait before the next.
 type failures struct{ inRow int }
 
 const (
 	// maxStreamPause bounds the wait between two rounds over all nodes.
 	maxStreamPause = 5 * time.Second
-	// behindPause is before beginning again with the whole set: whoever could not keep up has no use for haste.
+	// behindPause is before beginning again with the whole set: a reader that could not keep up has no use for haste.
 	behindPause = time.Second
 )
 
-// heard begins to count anew once a stream has told something. That it was opened is not enough.
-func (f *failures) heard(e *RevocationEvent) {
+// received begins to count anew once a stream has delivered an event. That it was opened is not enough.
+func (f *failures) received(e *RevocationEvent) {
 	if e.Type != wire.EventOpen && e.Type != wire.EventEnd {
 		f.inRow = 0
 	}

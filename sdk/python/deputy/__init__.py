@@ -12,7 +12,7 @@
 
 ``deputy.agents``, ``deputy.sessions`` and the others ask the nodes in ``DEPUTY_ADDR`` (several, separated by commas)
 with the API token in ``DEPUTY_TOKEN``, as the ``deputy`` command does. ``deputy.Client(addresses=[…], token=…)`` is
-told explicitly.
+the explicit form.
 
 Services that agents call check tokens with :class:`Validator`, or by the middleware in :mod:`deputy.asgi` and
 :mod:`deputy.wsgi`. ``AsyncClient`` and ``AsyncValidator`` are for asyncio.

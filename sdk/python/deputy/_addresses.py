@@ -68,7 +68,7 @@ def parse_all(texts: Union[str, Iterable[str]]) -> Tuple[Address, ...]:
 
 
 def is_loopback(host: str) -> bool:
-    """Tells whether a name or an IP address is this machine's own."""
+    """Reports whether a name or an IP address is this machine's own."""
     if host == "localhost":
         return True
     try:

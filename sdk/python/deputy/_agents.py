@@ -35,7 +35,7 @@ class Agents(Credentialed):
         user rests on an active delegation that covers the scopes; a caller with role runtime makes one where there
         is none. Without ``requested_scopes`` the token has the agent's default scopes, as far as the delegation
         goes. ``max_duration_seconds`` is capped by the agent's maximum and by the delegation; ``expires_at`` of the
-        answer says what came of it. ``audience`` names applications, by id or audience URI; without it the token is
+        answer contains the result. ``audience`` names applications, by id or audience URI; without it the token is
         for the assigned applications that own a granted scope.
 
         The caller is the API token, or the agent itself where ``credentials`` are given or the client has no token.

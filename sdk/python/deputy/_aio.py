@@ -1,7 +1,7 @@
 """Requests over asyncio: HTTP/1.1 as far as nodes speak it, over connections that are kept for the next one.
 
 The standard library has streams for asyncio and a reader of HTTP heads. What is in between is little, and spares
-programs a dependency: a request's head, the two ways to say how long a body is, and bounds for all of them.
+programs a dependency: a request's head, the two ways to declare a body's length, and bounds for all of them.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ class Incoming:
         if self._chunked and self._left == 0:
             self._left = await self._size()
             if self._left == 0:
-                while await self._line() != b"\r\n":  # trailers, which nobody asked for
+                while await self._line() != b"\r\n":  # trailers, which are ignored
                     pass
                 self._chunked = False
         if self._left == 0:
@@ -86,7 +86,7 @@ class Incoming:
             raise http.client.IncompleteRead(b"", self._left)
         self._left -= len(data)
         if self._chunked and self._left == 0 and await self._line() != b"\r\n":
-            raise http.client.HTTPException("a chunk is longer than it says")
+            raise http.client.HTTPException("a chunk is longer than its declared size")
         return data
 
     async def whole(self, most: int, address: Address) -> bytes:
@@ -103,7 +103,7 @@ class Incoming:
     async def _size(self) -> int:
         found = _CHUNK_SIZE.fullmatch(await self._line())
         if found is None:
-            raise http.client.HTTPException("a chunk does not say how long it is")
+            raise http.client.HTTPException("a chunk has no valid size")
         return int(found[1], 16)
 
     async def _line(self) -> bytes:
@@ -111,7 +111,7 @@ class Incoming:
 
 
 class _Read:
-    """Stands in for a socket from which all has been read."""
+    """Replaces a socket whose data has been read."""
 
     def __init__(self, head: bytes) -> None:
         self._head = head
@@ -296,7 +296,7 @@ async def _tunnel(proxy: Proxy, address: Address) -> socket.socket:
         target = f"[{address.host}]:{address.port}" if ":" in address.host else f"{address.host}:{address.port}"
         await loop.sock_sendall(sock, _request("CONNECT", target, {"Host": target, **headers}))
         head = b""
-        while b"\r\n\r\n" not in head:  # the node says nothing before it is spoken to
+        while b"\r\n\r\n" not in head:  # the node refusesthing before it is spoken to
             part = await loop.sock_recv(sock, MAX_HEAD)
             head += part
             if not part or len(head) > MAX_HEAD:

@@ -56,7 +56,7 @@ class AsyncClient(Cluster):
 
     @classmethod
     def from_environment(cls, environ: Optional[Mapping[str, str]] = None, **options: Any) -> "AsyncClient":
-        """Makes a client as DEPUTY_ADDR, DEPUTY_TOKEN, DEPUTY_CLIENT_ID and DEPUTY_CLIENT_SECRET say."""
+        """Makes a client from DEPUTY_ADDR, DEPUTY_TOKEN, DEPUTY_CLIENT_ID and DEPUTY_CLIENT_SECRET."""
         settings = _settings.from_environment(os.environ if environ is None else environ)
         return cls([str(a) for a in settings.addresses], settings.token, credentials=settings.credentials, **options)
 

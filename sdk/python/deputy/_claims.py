@@ -1,4 +1,4 @@
-"""What tokens say, read as strictly as nodes read it.
+"""Token claims, parsed as strictly as nodes parse them.
 
 A token has one spelling: compact JSON without escapes in base64url without padding, every claim known, none twice.
 Whatever could mean two things to two readers is refused before its signature is looked at. The file DESIGN.md of the Go
@@ -55,10 +55,10 @@ _KNOWN = _REQUIRED | {"scope", "act", "cnf"}
 
 @dataclass(frozen=True)
 class Claims:
-    """What a token says. Times are aware datetimes in UTC."""
+    """The claims of a token. Times are aware datetimes in UTC."""
 
     issuer: str
-    subject: str  # the principal, or the first agent of the chain where nobody is behind it
+    subject: str  # the principal, or the first agent of the chain in an autonomous session
     audience: Tuple[str, ...]
     client_id: str  # the agent that acts now
     scopes: Tuple[str, ...]
@@ -79,11 +79,11 @@ class Claims:
         return (*self.ancestry, "key_" + self.kid)
 
     def has_audience(self, uri: str) -> bool:
-        """Tells whether the token is meant for the audience."""
+        """Reports whether the token is meant for the audience."""
         return uri in self.audience
 
     def allows(self, *scopes: str) -> bool:
-        """Tells whether the token has all of the scopes."""
+        """Reports whether the token has all of the scopes."""
         return all(scope in self.scopes for scope in scopes)
 
 
@@ -211,7 +211,7 @@ def _claims(text: Dict[str, Any], kid: str) -> Claims:
         if not isinstance(text["cnf"], dict) or text["cnf"].keys() != {"jkt"}:
             raise _Malformed(
                 "cnf has another member than jkt"
-            )  # another way to bind a token, which nobody here could ask for
+            )  # another way to bind a token, which this package does not support
         confirmation = _thumbprint("jkt", text["cnf"]["jkt"])
     if text["agent_type"] not in _AGENT_TYPES:
         raise _Malformed("agent_type is unknown")
@@ -240,7 +240,7 @@ def _claims(text: Dict[str, Any], kid: str) -> Claims:
 
 def _link(c: Claims) -> None:
     """Holds the claims to each other. A token whose ancestry left out one of its actors could not be stopped by stopping
-    that actor, so such a token is refused, whoever signed it."""
+    that actor, so such a token is refused, even with a valid signature."""
     if c.session_id != "ses_" + c.jti:
         raise _Malformed("jti is not the end of sid")
     if c.session_id not in c.ancestry:

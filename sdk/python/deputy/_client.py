@@ -38,7 +38,7 @@ class Cluster:
 
     @property
     def index(self) -> int:
-        """The newest log index that a node has told this client. Every request asks for state at least that new, so
+        """The newest log index that a node has returned to this client. Every request asks for state at least that new, so
         that what this client wrote is what it reads, at whichever node."""
         return self._transport.index
 
@@ -85,7 +85,7 @@ class Client(Cluster):
 
     @classmethod
     def from_environment(cls, environ: Optional[Mapping[str, str]] = None, **options: Any) -> "Client":
-        """Makes a client as DEPUTY_ADDR, DEPUTY_TOKEN, DEPUTY_CLIENT_ID and DEPUTY_CLIENT_SECRET say."""
+        """Makes a client from DEPUTY_ADDR, DEPUTY_TOKEN, DEPUTY_CLIENT_ID and DEPUTY_CLIENT_SECRET."""
         settings = _settings.from_environment(os.environ if environ is None else environ)
         return cls([str(a) for a in settings.addresses], settings.token, credentials=settings.credentials, **options)
 
@@ -101,7 +101,7 @@ class Client(Cluster):
     ) -> Any:
         """Asks for what has no method here, such as ``client.request("GET", "/api/v1/cluster/members")``, and returns
         the JSON of the answer. A POST or PATCH is not repeated once it was sent, unless it has an idempotency key or
-        the caller says that it is ``repeatable``."""
+        the caller marks it as ``repeatable``."""
         return self._transport.send(plain_call(method, path, query, body, idempotency_key, repeatable)).body
 
     def close(self) -> None:
@@ -146,7 +146,7 @@ def plain_call(
 
 
 class FromEnvironment:
-    """Sends calls as the environment says at the time of the call. What ``deputy.agents`` and the others stand on."""
+    """Sends calls with the current environment's settings, for ``deputy.agents`` and the other nouns."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

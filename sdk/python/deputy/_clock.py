@@ -9,7 +9,7 @@ from typing import Callable
 
 def boot_clock() -> Callable[[], float]:
     """A clock that goes on while the machine is suspended, in seconds. Where the system has none, it goes on by what the
-    monotonic or the wall clock did, whichever is more: the one may stand still meanwhile, the other may be set back."""
+    monotonic or the wall clock did, whichever is more: the one may stop meanwhile, the other may be set back."""
     if hasattr(time, "CLOCK_BOOTTIME"):
         return lambda: time.clock_gettime(time.CLOCK_BOOTTIME)
     lock = threading.Lock()

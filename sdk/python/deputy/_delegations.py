@@ -70,7 +70,7 @@ class Delegations(Resource):
         timeout_seconds: Optional[int] = None,
     ) -> Deleted:
         """Takes consent back: every token that rests on the delegation ends. It also bars runtimes from making
-        another for the same pair until somebody grants again. For ``wait`` see :meth:`deputy.sessions.end`."""
+        another for the same pair until consent is granted again. For ``wait`` see :meth:`deputy.sessions.end`."""
         path = at(_PATH, delegation_id)
         return self._stop(Deleted, "DELETE", path, wait, timeout_seconds, query={"reason": reason})
 

@@ -1,7 +1,7 @@
 """What a validator knows, and how it keeps up with the cluster.
 
 It follows the public keys and the revocation stream, and trusts itself only while it holds a lease: proof, by a node that
-holds one itself, that it has heard of everything that was committed at some instant less than the cluster's lease ago.
+holds one itself, that it has received everything that was committed at some instant less than the cluster's lease ago.
 
 All of it runs as tasks of one event loop, in a thread of its own, and only that thread changes anything. Any thread may
 read meanwhile: what belongs together is replaced as a whole.
@@ -39,7 +39,7 @@ LEASE_BACKOFF = 5  # how often the wait doubles after questions in vain: to 640 
 MAX_CLOCK_BEHIND = 2.0  # nodes keep a revocation for as long as a token can live by a clock that is so far off
 
 KEYS_EVERY = 30.0  # for what no token has named so far: a new key is known at the nodes before it is used
-KEYS_PAUSE = 1.0  # whoever makes up keys must not have them asked for without end
+KEYS_PAUSE = 1.0  # a caller that invents keys must not have them asked for without end
 KEYS_WAIT = 2.0  # for one node's answer
 MAX_DOCUMENT = 4 << 20  # bytes of a key set, or of any other answer
 
@@ -130,7 +130,7 @@ class Follower:
         self._stream: Optional["asyncio.Task[None]"] = None
         self._round: Optional["asyncio.Task[str]"] = None  # of questions for the keys; None where none is under way
         self._round_began = 0.0
-        self._heard = False  # whether this stream has told something; that it was opened is not enough
+        self._heard = False  # whether this stream has delivered an event; that it was opened is not enough
         self._era = 0  # counts how often the keys were forgotten
 
     # From any thread.
@@ -159,7 +159,7 @@ class Follower:
             raise errors.NotFresh("it does not run any more") from None
 
     def holds(self, lease: Lease) -> bool:
-        """Tells whether a lease that was noted has not ended, by time or because it was taken back."""
+        """Reports whether a lease that was noted has not ended, by time or because it was taken back."""
         return self._boot() < lease.until and self.lease.until != 0
 
     @property
@@ -169,7 +169,7 @@ class Follower:
 
     @property
     def fresh(self) -> bool:
-        """Whether it can vouch for what it knows."""
+        """Whether it holds a valid lease."""
         return self.remaining > 0 and self.keys.ring is not None
 
     def why(self) -> str:
@@ -179,7 +179,7 @@ class Follower:
         if self._lease_error:
             return self._lease_error
         if self.at.index == 0:
-            return self._stream_error or "it is being told what is revoked"
+            return self._stream_error or "it is loading the revocation set"
         if self.keys.ring is None:
             return (
                 f"the nodes' keys could not be asked for: {self._keys_error}"
@@ -246,7 +246,7 @@ class Follower:
             raise Broken(str(e)) from None
 
     def _headers(self, **more: str) -> Dict[str, str]:
-        """What says who asks. How far the caller has come is said in other ways here."""
+        """The authentication headers. The follower sends its log index separately."""
         headers = self._caller.headers(self._call)
         headers.pop("X-Deputy-Index", None)
         headers.update({name.replace("_", "-"): value for name, value in more.items()})
@@ -360,7 +360,7 @@ class Follower:
             await asyncio.sleep(wait)
 
     async def _read_stream(self, address: Address) -> None:
-        """Reads a node's stream until it breaks, which :class:`Broken` says."""
+        """Reads a node's stream until it breaks, and then raises :class:`Broken`."""
         target = "/api/v1/revocations/stream" + (f"?from={self.at.index}" if self.at.index else "")
         headers = self._headers(Accept="text/event-stream", X_Deputy_Handles="hashed")
         try:
@@ -391,7 +391,7 @@ class Follower:
             if beat > 0:
                 lines.patience = MISSED_HEARTBEATS * beat + 1.0
             name = str(data["log"])
-            # An index of another log says nothing.
+            # An index of another log is meaningless.
             at = Position(name, 0 if at.log and at.log != name else at.index)
             self._apply(str(address), event, at)
             if data.get("resumed") and at.index == 0:
@@ -409,7 +409,7 @@ class Follower:
         return at
 
     def _apply(self, node: str, event: "_Event", at: Position) -> None:
-        """Takes an event into the set, and only then says how far that has come."""
+        """Takes an event into the set, and only then advances the index."""
         for entry in event.data.get("entries") or ():
             self.revoked.add(str(entry["handle"]), _milliseconds(entry["expires_at"]), bool(entry.get("provisional")))
         before = event.data.get("before")
@@ -435,14 +435,14 @@ class Follower:
     # The keys.
 
     async def refresh_keys(self) -> str:
-        """Asks the nodes for their keys. It returns "" if a node that can vouch for its own, and has come as far as this
+        """Asks the nodes for their keys. It returns "" if a node that holds a valid lease, and has come as far as this
         validator, has answered a question that was put after this call; else why not."""
         mine = self._round is None
         if self._round is None:
             if self.keys.ring is not None and time.monotonic() - self._round_began < KEYS_PAUSE:
                 return ASKED_LATELY
             self._round_began = time.monotonic()
-            # On its own: whoever gives up first must not take it from the others.
+            # On its own: a caller that gives up must not cancel it for the others.
             self._round = asyncio.ensure_future(self._ask_keys())
         current = self._round
         await asyncio.wait((current,))
@@ -488,9 +488,9 @@ class Follower:
             raise Broken(f"the keys of {address} are of no use: {e}") from None
 
     async def _document(self, address: Address, path: str, etag: str, index: int) -> "Tuple[str, Any]":
-        """A public document of a node that can vouch for it and has come to the index, with its entity tag. None: it is
+        """A public document of a node that holds a valid lease and has come to the index, with its entity tag. None: it is
         the one that has that tag already."""
-        headers = {"Accept": "application/json", "Cache-Control": "no-cache"}  # not what somebody on the way has kept
+        headers = {"Accept": "application/json", "Cache-Control": "no-cache"}  # bypass the caches of proxies
         headers["User-Agent"] = self._caller._user_agent
         if etag:
             headers["If-None-Match"] = etag
@@ -500,7 +500,7 @@ class Follower:
         if response.status not in (200, 304):
             raise _refusal(address, response)
         if response.headers.get("x-deputy-fresh") == "false":
-            raise Broken(f"{address} can't vouch for what it knows right now")
+            raise Broken(f"{address} has no valid lease")
         if response.status == 304:
             return etag, None
         try:

@@ -10,7 +10,7 @@ from ._claims import Claims
 from ._resource import names
 from .errors import Error, NotFresh, TokenError
 
-CLAIMS = "deputy.claims"  # where applications find what the token says
+CLAIMS = "deputy.claims"  # where applications find the token's claims
 RETRY_SECONDS = 1
 
 Needed = Union[Iterable[str], Callable[[str, str], Optional[Iterable[str]]]]
@@ -45,13 +45,13 @@ class Guard:
         return self._refusal(403, "Forbidden", "insufficient_scope", text, needed, "")
 
     def refusal(self, error: Error, authorization: str, needed: List[str]) -> Refusal:
-        """The answer to a request whose token is not good, or of which that can't be told."""
+        """The answer to a request whose token is not good, or cannot be checked."""
         if isinstance(error, NotFresh):
-            body = _body("temporarily_unavailable", "it can't be told right now whether the token is good; try again")
+            body = _body("temporarily_unavailable", "the token cannot be checked right now; try again")
             return Refusal(503, "Service Unavailable", [("Retry-After", str(RETRY_SECONDS)), *_HEADERS], body)
         if isinstance(error, TokenError) and error.reason == "missing":
             return self._refusal(401, "Unauthorized", "", "an access token is needed", needed, "")
-        # Why it is not good is nobody's business but the operator's.
+        # Only the operator may see the reason.
         scheme = authorization.partition(" ")[0].lower()
         return self._refusal(401, "Unauthorized", "invalid_token", "the access token is not good", needed, scheme)
 
@@ -83,7 +83,7 @@ def _checked(scopes: Optional[Iterable[str]]) -> Optional[List[str]]:
 
 
 def _quotable(text: str) -> str:
-    """Wants what can stand between quotes in a header."""
+    """Requires text that is valid in a quoted string of a header."""
     if not all("!" <= c <= "~" and c not in '"\\' for c in text):
-        raise ValueError(f"{text!r} can't stand in a header")
+        raise ValueError(f"{text!r} is not valid in a header")
     return text

@@ -28,7 +28,7 @@ Proxy = Tuple[str, int, Dict[str, str]]  # host, port and headers
 
 
 class Failed(Exception):
-    """The request got no answer. ``sent`` tells whether the node may have seen it."""
+    """The request got no answer. ``sent`` reports whether the node may have seen it."""
 
     def __init__(self, reason: str, sent: bool) -> None:
         super().__init__(reason)
@@ -69,7 +69,7 @@ class Connections:
             connection.close()
             raise Failed(reason_of(e), sent=True) from None
         except BaseException:
-            connection.close()  # it stands in the middle of an answer
+            connection.close()  # it is in the middle of an answer
             raise
         if connection.sock is None:
             connection.close()
@@ -97,7 +97,7 @@ class Connections:
     ) -> Response:
         sock = connection.sock
         sock.settimeout(self._left(deadline))
-        through = getattr(connection, "absolute", "")  # a proxy wants to hear whom the request is for
+        through = getattr(connection, "absolute", "")  # a proxy needs the absolute URL
         connection.request(method, through + address.path + target, body=body, headers={**headers, **_proxy_headers(connection)})
         sock.settimeout(self._left(deadline))
         answer = connection.getresponse()
@@ -176,7 +176,7 @@ class Connections:
 
 
 def _stale(sock: Optional[socket.socket]) -> bool:
-    """Tells whether the node has closed the connection meanwhile, or has said something unasked."""
+    """Reports whether the node has closed the connection meanwhile, or has sent unexpected data."""
     if sock is None or sock.fileno() < 0:
         return True
     if hasattr(select, "poll"):

@@ -55,7 +55,7 @@ class Kept:
     async def _current(self) -> Session:
         if self._due() and not (self._good() and self._busy()):
             async with self._alone():
-                if self._due():  # somebody else may have done it meanwhile
+                if self._due():  # another thread may have done it meanwhile
                     await self._renew()
         if self._session is not None and self._good():
             return self._session

@@ -1,4 +1,4 @@
-"""Proofs of possession (DPoP, RFC 9449): that whoever shows a token has the key which it is bound to.
+"""Proofs of possession (DPoP, RFC 9449): the caller has the key that its token is bound to.
 
 Others make these, so they may hold white space, escapes and unknown claims. But where two readers could differ, one of
 them can be fooled: such a proof is refused before its signature is looked at.
@@ -19,7 +19,7 @@ from ._signatures import Key, ed25519, p256, p384, rsa_key
 
 MAX_PROOF = 4 << 10  # characters
 WINDOW = 60_000  # milliseconds that a proof's time may be off, in either direction
-SKEW = 30_000  # the same for the times between which it says itself that it is good
+SKEW = 30_000  # the same for the validity period that a proof declares
 MAX_REMEMBERED = 1 << 19  # proofs: a good 4,000 a second
 ALGORITHMS = ("EdDSA", "Ed25519", "ES256", "ES384", "PS256", "RS256")  # Ed25519 is the later name of EdDSA (RFC 9864)
 
@@ -39,7 +39,7 @@ _REFUSED = ("crit", "b64", "zip", "jku", "x5u", "x5c", "x5t", "x5t#S256")
 _JWK = ("kty", "crv", "x", "y", "n", "e", "alg", "kid", "use", "key_ops")
 _PRIVATE = ("d", "p", "q", "dp", "dq", "qi", "oth", "k", "priv")
 
-# y coordinates, little-endian, of the points of Ed25519 whose order divides eight: with one of them as a key, anybody can
+# y coordinates, little-endian, of the points of Ed25519 whose order divides eight: with one of them as a key, an attacker can
 # make a signature that holds.
 _LOW_ORDER = tuple(
     bytes.fromhex(y)
@@ -170,7 +170,7 @@ def _algorithm(name: Any) -> Any:
 
 
 def _takes(key: Key, algorithm: str) -> bool:
-    """Tells whether the key is for the algorithm. An RSA key that names none is for both of its kind."""
+    """Reports whether the key is for the algorithm. An RSA key that names none is for both of its kind."""
     return key.algorithm == algorithm or algorithm == "PS256" and key.unnamed
 
 
@@ -205,7 +205,7 @@ def _key(jwk: Dict[str, Any]) -> Key:
 
 
 def _weak(key: bytes) -> bool:
-    """Tells whether it is a point that no honest key is: of low order, or not in its only spelling."""
+    """Reports whether it is a point that no honest key is: of low order, or not in its only spelling."""
     y = key[:31] + bytes((key[31] & 0x7F,)) if len(key) == 32 else b""
     return y in _LOW_ORDER or int.from_bytes(y, "little") >= 2**255 - 19
 
@@ -287,7 +287,7 @@ def _check_types(claims: Dict[str, Any]) -> None:
 
 
 def _seconds(name: str, value: Any) -> int:
-    """A NumericDate without its fraction. An exponent would be a second spelling, which nobody uses."""
+    """A NumericDate without its fraction. An exponent would be a second spelling, which no client uses."""
     found = _DATE.fullmatch(value.text) if isinstance(value, _Number) else None
     if found is None or int(found[1]) > MAX_TIME:
         raise Refused(f'"{name}" must be a number of seconds since the epoch')
@@ -301,7 +301,7 @@ def _check_text(claims: Dict[str, Any], name: str, most: int) -> None:
 
 
 def same_target(htu: str, urls: Iterable[str]) -> bool:
-    """Tells whether ``htu`` means one of the URLs, without query and fragment."""
+    """Reports whether ``htu`` means one of the URLs, without query and fragment."""
     wanted = normal(htu)
     return any(htu == url or wanted is not None and normal(url) == wanted for url in urls)
 

@@ -54,7 +54,7 @@ class Listing(Generic[T]):
     def read(self, answer: Answer) -> Iterator[T]:
         """The items of a page."""
         after = next_cursor(answer.headers.get("link", ""))
-        # A cursor that stands still would be a node's fault, and a loop without end here.
+        # A cursor that does not advance would be a node's fault, and a loop without end here.
         self._more = bool(after) and after != self._query.get("after")
         self._query["after"] = after
         return self._items(answer.body)
@@ -172,7 +172,7 @@ def scopes_wanted(what: str, values: Optional[Names]) -> Optional[List[str]]:
 
 
 def instant(time: Optional[Any]) -> Optional[str]:
-    """Writes a time as nodes read it. A naive datetime is refused: nobody knows which hour it means."""
+    """Writes a time as nodes read it. A naive datetime is refused: its time zone is unknown."""
     if time is None or isinstance(time, str):
         return time
     if time.utcoffset() is None:

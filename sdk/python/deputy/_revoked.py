@@ -14,7 +14,7 @@ class Revoked:
 
     One thread changes it; any may ask meanwhile. A handle is *provisional* until the log has brought it: it counts all
     the same, and is forgotten by this machine's clock where it does not come again. Any other is only forgotten when a
-    node says so: a clock that runs ahead would bring tokens back to life.
+    node requests it: a clock that runs ahead would bring tokens back to life.
     """
 
     def __init__(self) -> None:
@@ -26,7 +26,7 @@ class Revoked:
         return len(self._final) + len(self._provisional)
 
     def any(self, handles: Iterable[str]) -> bool:
-        """Tells whether any of the hidden handles is revoked."""
+        """Reports whether any of the hidden handles is revoked."""
         for handle in handles:
             # In this order, as a handle that becomes final is added there before it is taken away here.
             if handle in self._provisional or handle in self._final:
@@ -49,7 +49,7 @@ class Revoked:
         self._provisional.pop(handle, None)
 
     def purge(self, before: int) -> None:
-        """Forgets what expires no later, as a node says."""
+        """Forgets what expires no later, at a node's request."""
         for minute in [minute for minute in self._by_minute if minute * _MINUTE <= before]:
             kept = []
             for handle in self._by_minute.pop(minute):

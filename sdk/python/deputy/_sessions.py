@@ -49,7 +49,7 @@ class _SessionPage:
 
 
 class SessionListing(Listing[SessionInfo]):
-    """The pages of a list of sessions, and what they say of the nodes."""
+    """The pages of a list of sessions, and the status of the nodes."""
 
     complete = True
     nodes: List[SessionNode] = []
@@ -72,7 +72,7 @@ class Walk:
 
     @property
     def nodes(self) -> List[SessionNode]:
-        """How each node stood at the last page."""
+        """The status of each node at the last page."""
         return self._listing.nodes
 
     @property
@@ -85,7 +85,7 @@ class SessionWalk(Walk, Iterator[SessionInfo]):
     """The sessions of a list, page by page as far as it is read on.
 
     ``complete`` is true as long as every page that was read lacks none: a node that has not replied, or has forgotten
-    some that could still run, makes it false. ``nodes`` has how each node stood at the last page, ``missing`` those that
+    some that could still run, makes it false. ``nodes`` has the status of each node at the last page, ``missing`` those that
     have not replied.
     """
 
@@ -125,7 +125,7 @@ class Sessions(Resource):
         )
 
     def get(self, session_id: str) -> SessionState:
-        """Says when a session began and whether it was revoked."""
+        """Returns when a session began and whether it was revoked."""
         return self._get(SessionState, at(PATH, session_id))
 
     def list(
@@ -138,7 +138,7 @@ class Sessions(Resource):
     ) -> SessionWalk:
         """Walks the sessions that have not ended, by id, as the nodes remember them: those with an agent in their chain,
         or on behalf of one principal, where named; with ``active`` only those that are not revoked. What it returns
-        also says which nodes have not replied."""
+        also reports which nodes have not replied."""
         query: Dict[str, Optional[str]] = {
             "agent": agent,
             "principal": principal,

@@ -1,4 +1,4 @@
-"""What to ask and as whom, as the environment says it: in the same way as for the ``deputy`` command."""
+"""Addresses and credentials from the environment, read in the same way as by the ``deputy`` command."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Credentials:
 
 @dataclass(frozen=True)
 class Settings:
-    """All that the environment says."""
+    """All settings from the environment."""
 
     addresses: Tuple[Address, ...]
     token: Optional[str] = field(default=None, repr=False)
@@ -54,7 +54,7 @@ def from_environment(environ: Mapping[str, str]) -> Settings:
         if dev is not None:
             dev_address, dev_token = dev
             addresses = addresses or (dev_address,)
-            # The development node's token is only for that node: it is never shown to anybody else.
+            # The development node's token is only for that node: it is never shown to another node.
             if token is None and addresses == (dev_address,):
                 token = dev_token
     client_id, client_secret = environ.get(ENV_CLIENT_ID, ""), environ.get(ENV_CLIENT_SECRET, "").strip()

@@ -31,7 +31,7 @@ _HALF_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 
 
 def need_signatures() -> None:
-    """Raises an error that says what to install, where signatures can't be checked."""
+    """Raises an error that explains what to install, where signatures can't be checked."""
     if not AVAILABLE:
         raise ConfigurationError(
             "to check signatures the package cryptography is needed: pip install 'deputy[validator]', or apt-get install"
@@ -40,7 +40,7 @@ def need_signatures() -> None:
 
 
 class Key(NamedTuple):
-    """A public key, for one algorithm and no other, but for RSA keys that name none."""
+    """A public key, for one algorithm and no other, except for RSA keys that name none."""
 
     algorithm: str  # RS256 for an RSA key that names none
     thumbprint: str  # of RFC 7638 with SHA-256
@@ -48,7 +48,7 @@ class Key(NamedTuple):
     unnamed: bool = False  # an RSA key that came without alg: it is for PS256 as well
 
     def signed(self, signature: bytes, data: bytes, algorithm: str = "") -> bool:
-        """Tells whether the signature is this key's, in the form that RFC 7518 gives it."""
+        """Reports whether the signature is this key's, in the form that RFC 7518 gives it."""
         public = self.public
         try:
             if isinstance(public, Ed25519PublicKey):
@@ -71,7 +71,7 @@ class Key(NamedTuple):
 
 
 def minted(key: Key, signature: bytes, data: bytes) -> bool:
-    """Tells whether a node signed a token so. Of an ECDSA signature (r, s) anybody can make another, (r, -s), without the
+    """Reports whether a node signed a token so. Of an ECDSA signature (r, s) an attacker can make another, (r, -s), without the
     key: only the one with the smaller s is a node's."""
     if key.algorithm == "ES256" and int.from_bytes(signature[_SCALAR:], "big") > _HALF_ORDER:
         return False

@@ -95,8 +95,8 @@ class Tokens(Resource):
     def introspect(self, token: str, *, credentials: Optional[Credentials] = None) -> Introspection:
         """Asks whether a token is good for the application whose credentials are used (RFC 7662).
 
-        A node that can't vouch for its answer gives none: :class:`deputy.Unavailable` and
-        :class:`deputy.Unreachable` mean that nobody knows, and that the token must not be taken.
+        A node without a valid lease gives no answer: :class:`deputy.Unavailable` and
+        :class:`deputy.Unreachable` mean that the result is unknown, and that the token must not be taken.
         """
         form = [("token", token)]
         call = Call(
@@ -121,7 +121,7 @@ class Tokens(Resource):
         def read(answer: Answer) -> List[Introspection]:
             results = answer.body.get("results") if isinstance(answer.body, dict) else None
             if not isinstance(results, list) or len(results) != len(asked):
-                raise errors.BadAnswer(f"the answer of {answer.address} does not say how each of the tokens is")
+                raise errors.BadAnswer(f"the answer of {answer.address} lacks a result for some tokens")
             return [_introspected(result) for result in results]
 
         return self._sender.ask(call, read)
@@ -174,6 +174,6 @@ def _minted(answer: Answer) -> Token:
 
 def _introspected(body: Any) -> Introspection:
     answer = build(Introspection, body)
-    if not isinstance(answer.active, bool):  # whoever answered "false" in quotes would else be taken for yes
-        raise errors.BadAnswer("a node's answer to an introspection does not say whether the token is active")
+    if not isinstance(answer.active, bool):  # the string "false" would otherwise count as true
+        raise errors.BadAnswer("a node's answer to an introspection does not state whether the token is active")
     return answer

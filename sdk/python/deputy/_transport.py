@@ -1,6 +1,6 @@
-"""From a call to an answer: which node is asked, as whom, and how often.
+"""From a call to an answer: which node is asked, with which credentials, and how often.
 
-Every node answers every request, so the next one is asked where a node can't be reached or says that it can't vouch
+Every node answers every request, so the next one is asked where a node can't be reached or lacks the lease
 for an answer. How often is bounded, and a request that may have taken effect is only repeated where repeating it is
 harmless.
 """
@@ -41,14 +41,14 @@ class Effect(enum.Enum):
     """What a request does, which decides whether it may be repeated."""
 
     READ = enum.auto()  # changes nothing
-    MINT = enum.auto()  # a token whose answer is lost is known to nobody and ends by itself
+    MINT = enum.auto()  # a token whose answer is lost is never used and expires
     WRITE = enum.auto()  # repeated under one idempotency key
     STOP = enum.auto()  # harmless twice; an idempotency key would only be in the way
     ONCE = enum.auto()  # not to be repeated
 
 
 class Identify(enum.Enum):
-    """Whom a request names as its caller."""
+    """The identity that a request uses."""
 
     TOKEN = enum.auto()  # the API token
     CLIENT = enum.auto()  # an agent or an application, by its credentials
@@ -67,7 +67,7 @@ class Call:
     effect: Effect = Effect.READ
     identify: Identify = Identify.TOKEN
     credentials: Optional[Credentials] = None
-    bearer: Optional[str] = None  # stands in for the API token: a user's ID token
+    bearer: Optional[str] = None  # replaces the API token: a user's ID token
     idempotency_key: Optional[str] = None
     media: str = "application/json"
     patience: float = 0.0  # seconds that a node may take beyond the usual
@@ -75,7 +75,7 @@ class Call:
 
 @dataclass(frozen=True)
 class Answer:
-    """What a node said."""
+    """A node's response."""
 
     status: int
     headers: Mapping[str, str]
@@ -128,7 +128,7 @@ class Caller:
 
     @property
     def index(self) -> int:
-        """The newest log index that a node has told; every request asks for state at least that new."""
+        """The newest log index that a node has returned; every request asks for state at least that new."""
         return self._index
 
     def observe(self, index: int) -> None:
@@ -269,7 +269,7 @@ class Sending:
         return [(self.transport._preferred + i) % count for i in range(count)]
 
     async def _ask(self, n: int) -> Optional[Answer]:
-        """Asks one node. None means that another one, or the same one later, may well say yes."""
+        """Asks one node. None means that another one, or the same one later, may succeed."""
         address = self.transport.addresses[n]
         deadline = self.deadline
         if len(self.transport.addresses) > 1:
@@ -308,7 +308,7 @@ class Sending:
             self.transport.observe(int(text))
 
     async def _rest(self, pause: float) -> bool:
-        """Waits until a node may be asked again, and tells whether the call's time allows that."""
+        """Waits until a node may be asked again, and reports whether the call's time allows that."""
         now = self.clock()
         # Clients that lost the same node at the same time should not come back at the same time.
         until = now + min(pause, MAX_PAUSE) * random.uniform(0.75, 1.25)
@@ -329,7 +329,7 @@ class Sending:
 
 
 def _may_help(refused: errors.Refused, repeatable: bool) -> bool:
-    """Tells whether another node, or the same one a little later, may well say yes."""
+    """Reports whether another node, or the same one a little later, may succeed."""
     if refused.code in ("not-fresh", "no-leader", "overloaded", "stale-index", "draining"):
         return True  # refused before anything was done
     if refused.status == 429:
@@ -377,7 +377,7 @@ def _basic(credentials: Credentials) -> str:
 
 
 def _printable(text: Optional[str], what: str) -> Optional[str]:
-    """Refuses what can't stand in a header, without showing it as the HTTP library would."""
+    """Refuses what is not valid in a header, without showing it as the HTTP library would."""
     if text is None:
         return None
     text = text.strip()

@@ -46,7 +46,7 @@ class Shown:
 
 @dataclass(frozen=True)
 class ValidatorState:
-    """How a validator stands, for people and for health checks."""
+    """The status of a validator, for people and for health checks."""
 
     fresh: bool
     remaining: float  # seconds of the lease
@@ -57,10 +57,10 @@ class ValidatorState:
 
 
 class _Cache:
-    """Tokens whose signature held, by the hash of their text. It says nothing of times, keys or revocations.
+    """Tokens whose signature held, by the hash of their text. It does not cover times, keys or revocations.
 
     What was not used since half of the places were taken anew is forgotten. Only tokens that nodes have signed get in,
-    so nobody fills it with noise.
+    so callers cannot fill it with noise.
     """
 
     def __init__(self) -> None:
@@ -140,12 +140,12 @@ class _Checker:
                 follower = Follower(self._caller, self._tls, self._credentials, self._issuer, self._wall, self._boot)
                 follower.start()
                 self._follower, self._forked = follower, False
-                # Where nobody closes it, its thread ends with the validator, or with the process.
+                # If it is never closed, its thread ends with the validator, or with the process.
                 self._finalizer = weakref.finalize(self, follower.stop)
 
     @property
     def accepts_bound(self) -> bool:
-        """Whether tokens that are bound to a key can be accepted: it was told the URLs that proofs must be for."""
+        """Whether tokens that are bound to a key can be accepted: it has the URLs that proofs must be for."""
         return bool(self._urls)
 
     def state(self) -> ValidatorState:
@@ -224,7 +224,7 @@ class _Checker:
     def _prove(self, claims: Claims, shown: Shown) -> None:
         """Holds a request to the proof that it must carry."""
         if not shown.urls:
-            why = "it is bound to a key, and this validator was not told the URLs that proofs must be for: give urls=[…]"
+            why = "it is bound to a key, but this validator has no URLs to check proofs against: pass urls=[…]"
             raise TokenError("proof", why, claims)
         if len(shown.proofs) != 1:
             raise TokenError("proof", "it is bound to a key: the request must have one DPoP header, with a proof", claims)
@@ -242,7 +242,7 @@ class _Checker:
         left = START_SECONDS - (time.monotonic() - follower.began)
         if not follower.was_fresh and left > 0:
             await self._result(follower.submit(follower.become_fresh()), min(left, timeout))
-        held = follower.lease  # noted first: one that is won meanwhile says nothing of what was looked at before
+        held = follower.lease  # noted first: one that is won meanwhile does not cover the earlier checks
         claims = await self._authentic(follower, token, timeout)
         if not claims.has_audience(self._audience):
             raise TokenError("audience", f"it is not meant for {self._audience}", claims)
@@ -266,7 +266,7 @@ class _Checker:
         except TokenError as e:
             if e.reason != "unknown-key":
                 raise
-        # A node may have joined since. Only keys that were asked for after the token was shown can say that none has.
+        # A node may have joined since. Only keys that were asked for after the token was shown can prove that none has.
         failed = await self._result(follower.submit(follower.refresh_keys()), timeout)
         try:
             return self._verify(follower, token)
@@ -326,14 +326,14 @@ class Validator(_Checker):
             claims = validator.validate(token)
 
     It follows the nodes' public keys and the revocation stream, and trusts itself only while it holds a lease: proof, by
-    a node that holds one itself, that it has heard of everything that was committed at some instant less than the
+    a node that holds one itself, that it has received everything that was committed at some instant less than the
     cluster's lease ago. So where the nodes can't be reached, or this process was paused, it raises
     :class:`deputy.NotFresh`, for which a service answers 503; it accepts no token whose revocation was committed longer
     ago than that. A token that is not good is a :class:`deputy.TokenError`, for which a service answers 401.
 
     ``audience`` is the URI of the application that tokens must be for. ``client`` knows the nodes and has an API token
     with a role that may follow revocations, or there are ``credentials``, the application's own; without a client both
-    are as the environment says. ``issuer`` is what tokens must have, or else what the nodes name. ``leeway`` is how many
+    come from the environment. ``issuer`` is what tokens must have, or else what the nodes name. ``leeway`` is how many
     seconds after its end a token is accepted, at most 60. ``urls`` are those under which this service is reached: they
     are needed for tokens that are bound to a key, whose proofs name the URL that they are for.
 
@@ -345,14 +345,14 @@ class Validator(_Checker):
         self._stop()
 
     def ready(self, timeout: float = 30.0) -> None:
-        """Returns once the validator can vouch for what it knows, or raises :class:`deputy.NotFresh` after so many
-        seconds, which says why it can't."""
+        """Returns once the validator holds a valid lease, or raises :class:`deputy.NotFresh` after so many
+        seconds, which explains why it can't."""
         finished(self._ready(timeout))
 
     def validate(self, token: str, *, timeout: float = DEFAULT_TIMEOUT) -> Claims:
         """Returns the claims of a token that is good now. One that is bound to a key (RFC 9449) is refused: see
         :meth:`validate_request`. It waits only where the validator was just started, and where the token names a key that
-        was never heard of: for so many seconds at most."""
+        is unknown: for so many seconds at most."""
         return finished(self._plain(token, timeout))
 
     def validate_request(self, method: str, path: str, headers: Headers, *, timeout: float = DEFAULT_TIMEOUT) -> Claims:

@@ -25,7 +25,7 @@ class TokenMiddleware:
     """Lets requests and WebSockets through whose token is good and has the scopes that are needed.
 
     The application finds the token's :class:`deputy.Claims` in ``scope["deputy.claims"]``. Any other request is answered
-    with 401, with 403 where a scope is lacking, or with 503 and Retry-After where the validator can't tell.
+    with 401, with 403 where a scope is lacking, or with 503 and Retry-After where the token cannot be checked.
 
     ``scopes`` are those that every request needs, or a function of its method and path that returns them, or None where
     no token is needed. ``resource_metadata`` is the URL of this service's metadata (RFC 9728), by which clients find the

@@ -1,4 +1,4 @@
-"""What can go wrong. Everything that this package raises on purpose is an :class:`Error`, but for a wrong
+"""What can go wrong. Everything that this package raises on purpose is an :class:`Error`, except for a wrong
 argument, which is a ``ValueError`` or a ``TypeError`` before anything is sent.
 
 No error holds a token or a secret.
@@ -21,7 +21,7 @@ class Error(Exception):
 
 
 class ConfigurationError(Error):
-    """The client can't be used as it is set up; the message says what to set."""
+    """The client can't be used as it is set up; the message explains what to set."""
 
 
 class BadAnswer(Error):
@@ -47,11 +47,11 @@ class Unreachable(Error):
 
 
 class Refused(Error):
-    """A node's answer that says no.
+    """A node's refusal.
 
     ``code`` is the stable name of what is wrong, such as ``scope-not-allowed``; under ``/oauth2`` it is the name
     that RFC 6749 gives it, such as ``invalid_scope``. It is empty where who answered was not a node but something
-    in between. ``hint`` says what to do next, where the node knows. ``request_id`` is what to look for in the
+    in between. ``hint`` explains what to do next, where the node knows. ``request_id`` is what to look for in the
     node's log. ``errors`` has ``(pointer, detail)`` for each field of the request that is wrong.
     """
 
@@ -100,11 +100,11 @@ class AlreadyExists(Refused):
 
 
 class RateLimited(Refused):
-    """429: too many requests; ``retry_after`` says for how many seconds to wait."""
+    """429: too many requests; ``retry_after`` is the number of seconds to wait."""
 
 
 class Unavailable(Refused):
-    """Every node that could be asked said that it can't answer right now. Nothing was done."""
+    """Every node that could be asked reported that it can't answer right now. Nothing was done."""
 
 
 class OutcomeUnknown(Unavailable):
@@ -126,10 +126,10 @@ class NotFenced(Error):
 
 
 class TokenError(Error):
-    """A token is not good: answer 401, and tell whoever presented it no more than that.
+    """A token is invalid. Respond with 401, and do not reveal the reason to the caller.
 
-    ``reason`` says why, such as ``expired`` or ``revoked``; ``detail`` says it at length, for operators. ``claims`` are
-    what the token says where its signature held, for logs, and ``handle`` is what was revoked.
+    ``reason`` is the cause, such as ``expired`` or ``revoked``; ``detail`` explains it, for operators. ``claims`` are
+    the token's claims if its signature is valid, for logs, and ``handle`` is what was revoked.
     """
 
     def __init__(self, reason: str, detail: str = "", claims: Optional["Claims"] = None, handle: str = "") -> None:
@@ -150,14 +150,14 @@ class SessionRevoked(Error):
 
 
 class NotFresh(Error):
-    """A validator can't tell right now whether a token is good: answer 503, not 401. The message says why."""
+    """A validator cannot check tokens right now: answer 503, not 401. The message explains why."""
 
     def __init__(self, why: str) -> None:
-        super().__init__(f"this validator can't vouch for what it knows right now: {why}")
+        super().__init__(f"this validator cannot check tokens right now: {why}")
 
 
 def refusal(address: str, status: int, headers: Mapping[str, str], body: Any) -> Refused:
-    """Makes the error of an answer: of a problem document, an OAuth error, or whatever stands in between."""
+    """Makes the error of an answer: of a problem document, an OAuth error, or a proxy's response."""
     code = detail = hint = ""
     fields: Sequence[Tuple[str, str]] = ()
     if isinstance(body, dict):
@@ -183,11 +183,11 @@ def refusal(address: str, status: int, headers: Mapping[str, str], body: Any) ->
 
 
 def doubtful(last: Refused) -> OutcomeUnknown:
-    """Says of a write that ended in a refusal, after an attempt whose answer was lost, that it may have been made."""
+    """Marks a refused write as possibly applied, because the answer to an earlier attempt was lost."""
     return OutcomeUnknown(
         status=last.status,
         code=_OUTCOME_UNKNOWN,
-        detail="the answer to an earlier attempt was lost, so it may or may not have been made; the last one said: "
+        detail="the answer to an earlier attempt was lost, so it may or may not have been made; the last attempt returned: "
         + (last.detail or last.code),
         hint="read the object, or repeat the request with the same idempotency key",
         request_id=last.request_id,

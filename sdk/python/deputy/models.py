@@ -38,7 +38,7 @@ class Session:
         return f"{self.token_type} {self.access_token}"
 
     def expired(self, now: Optional[datetime] = None) -> bool:
-        """Tells whether the session is over by the clock. It may have been revoked before."""
+        """Reports whether the session is over by the clock. It may have been revoked before."""
         return (now or datetime.now(timezone.utc)) >= self.expires_at
 
 
@@ -65,13 +65,13 @@ class Token:
         return f"{self.token_type} {self.access_token}"
 
     def expired(self, now: Optional[datetime] = None) -> bool:
-        """Tells whether the token is over by the clock. It may have been revoked before."""
+        """Reports whether the token is over by the clock. It may have been revoked before."""
         return (now or datetime.now(timezone.utc)) >= self.expires_at
 
 
 @dataclass(frozen=True)
 class Introspection:
-    """What a node says of a token (RFC 7662). Of one that is not good for the application that asks, only that it is
+    """An introspection result (RFC 7662). For a token that is invalid for the caller, it shows only that it is
     not active."""
 
     active: bool
@@ -90,7 +90,7 @@ class Introspection:
     confirmation: Optional[Dict[str, Any]] = wire(name="cnf", default=None)
 
     def allows(self, *scopes: str) -> bool:
-        """Tells whether the token is active and has all of the scopes."""
+        """Reports whether the token is active and has all of the scopes."""
         return self.active and all(scope in self.scopes for scope in scopes)
 
 
@@ -118,7 +118,7 @@ class Stop:
 
     ``committed``: a quorum has it on disk. Where it is false the node that was asked keeps it, denies it wherever it
     can, and commits it when a majority is back. ``fenced``: no node acts any more as if it had not happened; only
-    ever true where the call waited for that. ``validators_until`` and ``offline_until`` say when services that lease
+    ever true where the call waited for that. ``validators_until`` and ``offline_until`` show when services that lease
     freshness from a node, and those that never ask, have stopped as well.
     """
 
@@ -190,7 +190,7 @@ class NewCredential:
 
 @dataclass(frozen=True)
 class Profile:
-    """What an agent says of itself."""
+    """An agent's profile."""
 
     name: str
     agent_type: str
@@ -200,7 +200,7 @@ class Profile:
 
 @dataclass(frozen=True)
 class Agent:
-    """An agent as it stands. ``id`` is its name; ``handle`` is the agent at its current generation."""
+    """The current state of an agent. ``id`` is its name; ``handle`` is the agent at its current generation."""
 
     id: str
     profile: Profile = wire(reading.one(Profile))
@@ -282,7 +282,7 @@ class Delegation:
 
 @dataclass(frozen=True)
 class SessionNode:
-    """How much a node knows of the sessions that it has started. ``error`` says why they are not known where it has
+    """How much a node knows of the sessions that it has started. ``error`` explains why they are not known where it has
     not replied; ``complete`` is that it has forgotten none that could still run."""
 
     id: str
@@ -338,7 +338,7 @@ class SessionsEnded(Stop):
 
 @dataclass(frozen=True)
 class SessionState:
-    """What is known of a session. When it began, and whether it was revoked, any node can tell; the rest is there while
+    """What is known of a session. When it began, and whether it was revoked, any node can report; the rest is there while
     the node that started it remembers it, and then ``known`` is true."""
 
     session_id: str

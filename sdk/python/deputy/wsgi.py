@@ -62,7 +62,7 @@ class TokenMiddleware:
 
 
 def _raw_path(environ: Dict[str, Any]) -> str:
-    """The path as it was sent, where the server tells; else with the escapes that it needs."""
+    """The path as it was sent, where the server provides it; else with the escapes that it needs."""
     for name in ("RAW_URI", "REQUEST_URI"):
         sent = str(environ.get(name, ""))
         if sent.startswith("/"):

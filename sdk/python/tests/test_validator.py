@@ -304,7 +304,7 @@ class Freshness(Case):
         eventually(self, "a question that was in vain", lambda: node.count("/lease") > asked + 1)
         validator.validate(token)  # the lease that it holds goes on
         boot.ahead += 4.0
-        with self.assertRaisesRegex(deputy.NotFresh, "can't vouch"):
+        with self.assertRaisesRegex(deputy.NotFresh, "cannot check tokens"):
             validator.validate(token)
         self.assertFalse(validator.state().fresh)
         node.valid = 10.0
