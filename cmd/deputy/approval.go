@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -13,44 +14,57 @@ import (
 )
 
 func (a *app) approvalCommand() *cobra.Command {
-	return group(&cobra.Command{
-		Use:     "approval",
-		Aliases: []string{"approvals"},
-		Short:   "What agents ask humans for, and the answers",
-		Example: `  deputy approval list --status pending
-  deputy approval approve apr_01ks8n1x5b5e5fh2wwt0rrnq7a --note INC-42`,
-	}, a.approvalList(), a.approvalGet(), a.approvalDecide(true), a.approvalDecide(false), a.approvalWait())
+	r := resource{app: a, path: "approval", noun: "approval", idName: "ID", sample: "apr_01ks8n1x5b5e5fh2wwt0rrnq7a"}
+	decide := func(verb, short string, send func(*client.Client, context.Context, string, string) (*wire.Approval, error)) *cobra.Command {
+		var note string
+		cmd := r.item(verb, short, "--note INC-42", func(in *input) (any, error) { return send(in.client, in.ctx, in.id, note) })
+		cmd.Flags().StringVar(&note, "note", "", "note to record with the decision; the requester can read it")
+		return cmd
+	}
+	return group(&cobra.Command{Use: "approval", Aliases: []string{"approvals"}, Short: "Review requests that need human approval"},
+		approvalList(r), a.approvalWait(r),
+		aliased(r.item("get", "Show a request and its decision", "", func(in *input) (any, error) {
+			return in.client.Approval(in.ctx, in.id)
+		}), "show"),
+		decide("approve", "Approve another caller's request", (*client.Client).Approve),
+		decide("deny", "Deny a request, or withdraw an unused approval", (*client.Client).Deny),
+	)
 }
 
-func (a *app) approvalList() *cobra.Command {
-	var l listing
+func approvalList(r resource) *cobra.Command {
 	var f client.ApprovalFilter
-	var status string
-	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List approvals, the oldest first",
-		Example: `  deputy approval list --status pending
-  deputy approval list --agent support-triage-agent --all -o json`,
-		Args: exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			f.Status = identity.ApprovalStatus(status)
-			p, err := read(ctx, &l, func(ctx context.Context, l client.List) (*client.Page[wire.Approval], error) {
-				return c.Approvals(ctx, f, l)
-			})
-			if err != nil {
-				return err
-			}
-			return showPage(a, p, "ID STATUS AGENT FOR WHAT REASON ASKED-BY EXPIRES", func(s *sheet, x *wire.Approval) {
-				s.row(x.ID, string(x.Status), x.AgentID, x.PrincipalUserID, brief(approvalSubject(x)), brief(x.TriggerReason), x.RequestedBy[0], s.when(x.ExpiresAt))
-			})
-		}),
-	}
-	l.flags(cmd)
-	cmd.Flags().StringVar(&status, "status", "", "only those that are pending, approved, denied, consumed or expired")
-	cmd.Flags().StringVar(&f.Agent, "agent", "", "only those of this agent")
-	mustComplete(cmd.RegisterFlagCompletionFunc("agent", a.completeAgents()))
-	mustComplete(cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(
-		[]string{"pending", "approved", "denied", "consumed", "expired"}, cobra.ShellCompDirectiveNoFileComp)))
+	cmd := r.list("List approvals, oldest first", "--status pending\n--agent support-triage-agent --all -o json", func(in *input) (any, error) {
+		get := func(ctx context.Context, l client.List) (*client.Page[wire.Approval], error) {
+			return in.client.Approvals(ctx, f, l)
+		}
+		return list(in, get, "ID STATUS AGENT FOR WHAT REASON ASKED-BY EXPIRES", func(s *sheet, x *wire.Approval) {
+			s.row(x.ID, string(x.Status), x.AgentID, x.PrincipalUserID, brief(approvalSubject(x)), brief(x.TriggerReason), x.RequestedBy[0], s.when(x.ExpiresAt))
+		})
+	})
+	cmd.Flags().StringVar((*string)(&f.Status), "status", "", "filter by status: pending, approved, denied, consumed or expired")
+	cmd.Flags().StringVar(&f.Agent, "agent", "", "filter by agent")
+	completeWith(cmd, "status", "pending", "approved", "denied", "consumed", "expired")
+	return cmd
+}
+
+func (a *app) approvalWait(r resource) *cobra.Command {
+	var limit time.Duration
+	cmd := r.item("wait", "Wait for a decision; exit code 0 means approved", "--for 10m && deputy token mint", func(in *input) (any, error) {
+		approval, err := awaitApproval(in.ctx, in.client, in.id, limit)
+		if err != nil || approval.Status == identity.ApprovalApproved || approval.Status == identity.ApprovalConsumed {
+			return approval, err
+		}
+		refusal := identity.Errorf(identity.CodeApprovalRequired, "approval %s is %s", approval.ID, approval.Status)
+		return nil, errors.Join(a.showApproval(approval), refusal)
+	})
+	cmd.Flags().DurationVar(&limit, "for", 10*time.Minute, "maximum time to wait")
+	before(cmd, func() error {
+		if limit < time.Second || limit > 24*time.Hour {
+			return usagef("--for is %s; it must be between 1s and 24h", limit)
+		}
+		a.patience = max(a.patience, limit)
+		return nil
+	})
 	return cmd
 }
 
@@ -66,82 +80,6 @@ func approvalSubject(x *wire.Approval) string {
 		return "default scopes"
 	}
 	return string(x.RequestedScopes)
-}
-
-func (a *app) approvalGet() *cobra.Command {
-	return &cobra.Command{
-		Use:     "get ID",
-		Aliases: []string{"show"},
-		Short:   "Show what is asked for, by whom, and what came of it",
-		Example: "  deputy approval get apr_01ks8n1x5b5e5fh2wwt0rrnq7a",
-		Args:    exactly("the approval's id"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			approval, err := c.Approval(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			return a.showApproval(approval)
-		}),
-	}
-}
-
-func (a *app) approvalDecide(yes bool) *cobra.Command {
-	verb, short := "deny", "Say no, or take back a yes that was not used yet"
-	if yes {
-		verb, short = "approve", "Say yes to what somebody else has asked for"
-	}
-	var note string
-	cmd := &cobra.Command{
-		Use:     verb + " ID",
-		Short:   short,
-		Example: "  deputy approval " + verb + " apr_01ks8n1x5b5e5fh2wwt0rrnq7a --note INC-42",
-		Args:    exactly("the approval's id"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			answer := c.Deny
-			if yes {
-				answer = c.Approve
-			}
-			approval, err := answer(ctx, args[0], note)
-			if err != nil {
-				return err
-			}
-			return a.showApproval(approval)
-		}),
-	}
-	cmd.Flags().StringVar(&note, "note", "", "kept with the decision, shown to whoever asked")
-	return cmd
-}
-
-func (a *app) approvalWait() *cobra.Command {
-	var patience time.Duration
-	cmd := &cobra.Command{
-		Use:     "wait ID",
-		Short:   "Wait until somebody has decided; exit code 0 means that it was approved",
-		Example: "  deputy approval wait apr_01ks8n1x5b5e5fh2wwt0rrnq7a --for 10m && deputy token mint",
-		Args:    exactly("the approval's id"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			approval, err := awaitApproval(ctx, c, args[0], patience)
-			if err != nil {
-				return err
-			}
-			if err := a.showApproval(approval); err != nil {
-				return err
-			}
-			if approval.Status != identity.ApprovalApproved && approval.Status != identity.ApprovalConsumed {
-				return identity.Errorf(identity.CodeApprovalRequired, "approval %s is %s", approval.ID, approval.Status)
-			}
-			return nil
-		}),
-	}
-	cmd.Flags().DurationVar(&patience, "for", 10*time.Minute, "give up after this long")
-	before(cmd, func() error {
-		if patience < time.Second || patience > 24*time.Hour {
-			return usagef("--for is %s; it must be between 1s and 24h", patience)
-		}
-		a.patience = max(a.patience, patience)
-		return nil
-	})
-	return cmd
 }
 
 // awaitApproval asks again and again, each time for as long as a node lets it wait.
@@ -161,29 +99,25 @@ func (a *app) showApproval(x *wire.Approval) error {
 		s.field("Approval", x.ID)
 		s.field("Status", string(x.Status))
 		s.field("Agent", x.AgentID)
-		principal := x.PrincipalUserID
-		if principal == "" {
-			principal = "nobody (autonomous)"
-		}
-		s.field("On behalf of", principal)
+		s.onBehalfOf(x.PrincipalUserID)
 		if x.Kind == identity.ApprovalTool {
 			s.field("Session", x.SessionID)
 			s.field("Application", x.Application)
 			s.field("Tool", x.Tool)
 			s.field("Arguments", x.Arguments)
-			s.field("Their hash", x.ArgumentsHash)
+			s.field("Arguments hash", x.ArgumentsHash)
 		} else {
-			s.field("Hop of", x.ParentSessionID)
+			s.field("Parent session", x.ParentSessionID)
 			s.field("Scopes", approvalSubject(x))
 			s.field("Audience", joined(x.Audience))
 			if x.MaxDuration > 0 {
-				s.field("Lasts", secondsText(x.MaxDuration))
+				s.field("Duration", secondsText(x.MaxDuration))
 			}
 		}
-		s.field("Set off by", x.TriggerReason)
+		s.field("Trigger", x.TriggerReason)
 		s.field("Policy", x.PolicyID)
-		s.field("Asked by", joined(x.RequestedBy))
-		s.field("Asked", s.when(x.CreatedAt))
+		s.field("Requested by", joined(x.RequestedBy))
+		s.field("Requested", s.when(x.CreatedAt))
 		s.field("Expires", s.when(x.ExpiresAt))
 		s.field("Decided by", x.DecidedBy)
 		s.field("Decided", s.when(x.DecidedAt))

@@ -37,7 +37,7 @@ func TestApprovalsAreDecidedFromTheCommandLine(t *testing.T) {
 	require.Regexp(t, id+` +pending +bookkeeper .*month's end +bookkeeper`, deputy(t, "", "approvals", "list").out)
 	shown := deputy(t, "", "approvals", "show", id)
 	require.Equal(t, exitDone, shown.code, shown.err)
-	for _, line := range []string{`Status +pending`, `Agent +bookkeeper`, `On behalf of +nobody \(autonomous\)`, `Set off by +month's end`, `Policy +production-write-needs-approval`, `Asked by +bookkeeper`} {
+	for _, line := range []string{`Status +pending`, `Agent +bookkeeper`, `On behalf of +no user \(autonomous\)`, `Trigger +month's end`, `Policy +production-write-needs-approval`, `Requested by +bookkeeper`} {
 		require.Regexp(t, line, shown.out)
 	}
 	require.Equal(t, exitFailed, deputy(t, "", "approval", "wait", id, "--for", "1s").code, "nobody has decided")
@@ -72,7 +72,7 @@ func TestApprovalsAreDecidedFromTheCommandLine(t *testing.T) {
 
 // Whose call it is belongs to what is decided on, whether it is of a session or of a tool.
 func TestApproverIsShownForWhomAToolIsCalled(t *testing.T) {
-	for principal, shown := range map[string]string{"ann@example.com": "ann@example.com", "": `nobody \(autonomous\)`} {
+	for principal, shown := range map[string]string{"ann@example.com": "ann@example.com", "": `no user \(autonomous\)`} {
 		var out bytes.Buffer
 		a := &app{out: &out, output: formatTable, now: time.Now}
 		require.NoError(t, a.showApproval(&wire.Approval{Kind: identity.ApprovalTool, AgentID: "bookkeeper", Tool: "send", PrincipalUserID: principal}))

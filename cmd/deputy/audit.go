@@ -1,10 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,10 +15,13 @@ import (
 )
 
 func (a *app) auditCommand() *cobra.Command {
-	return group(&cobra.Command{
-		Use:   "audit",
-		Short: "The audit trail: who did what on whose behalf, and what was decided",
-	}, a.auditTail(), a.auditQuery(), a.auditSession(), a.auditVerify(), a.auditProve(), a.auditCheckpoints(), a.auditSinks())
+	r := resource{app: a, path: "audit", noun: "session", idName: "ID", sample: "ses_01ks8n1x5b5e5fh2wwt0rrnq7a"}
+	return group(&cobra.Command{Use: "audit", Short: "Query and verify the audit trail"},
+		a.auditTail(), a.auditQuery(r), a.auditVerify(), a.auditProve(),
+		r.item("session", "Show all records of a session, oldest first", "\n-o json", a.auditSession),
+		r.command("checkpoints", "Show the nodes' checkpoints of each other's logs, and their keys", "-o json > witnesses.json", a.auditCheckpoints),
+		r.command("sinks", "Show the delivery progress of each node's audit sinks", "", a.auditSinks),
+	)
 }
 
 // auditFlags are what narrows the trail.
@@ -28,35 +30,33 @@ type auditFlags struct {
 	from, to string
 }
 
-func (f *auditFlags) add(a *app, cmd *cobra.Command) {
+func (f *auditFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	for _, text := range []struct {
 		to        *string
 		name, doc string
 	}{
-		{&f.filter.Agent, "agent", "only what this agent did, alone or in a chain"},
-		{&f.filter.Principal, "principal", "only on behalf of this person; autonomous: of nobody"},
-		{&f.filter.Session, "session", "only of this session"},
-		{&f.filter.Kind, "kind", "only these kinds, separated by commas: mint, exchange, introspect, tool, revoke, admin, refuse …"},
-		{&f.filter.Tool, "tool", "only calls of this tool"},
-		{&f.filter.Decision, "decision", "allowed or denied"},
-		{&f.filter.Outcome, "outcome", "success or failure"},
-		{&f.filter.Policy, "policy", "only what this policy decided, or would have"},
-		{&f.filter.Delegation, "delegation", "only what rests on this delegation"},
-		{&f.filter.Approval, "approval", "only what this approval was asked for, given or used up by"},
-		{&f.filter.Application, "application", "only what this application asked or reported"},
-		{&f.filter.Credential, "credential", "only of callers that proved themselves with this"},
-		{&f.filter.Target, "target", "only what was done to this, such as agents/inbox-assistant"},
-		{&f.filter.SourceIP, "source-ip", "only from this address"},
-		{&f.filter.RequestID, "request", "only what came of this request"},
-		{&f.filter.TraceID, "trace", "only what belongs to this trace"},
-		{&f.from, "from", "not before: a time such as 2026-04-17T08:00:00Z, or how long ago, such as 2h"},
-		{&f.to, "to", "before: a time, or how long ago"},
+		{&f.filter.Agent, "agent", "filter by an agent anywhere in the chain"},
+		{&f.filter.Principal, "principal", "filter by principal; 'autonomous' selects records without one"},
+		{&f.filter.Session, "session", "filter by session"},
+		{&f.filter.Kind, "kind", "filter by kinds, separated by commas: mint, exchange, introspect, tool, revoke, admin, refuse …"},
+		{&f.filter.Tool, "tool", "filter by tool"},
+		{&f.filter.Decision, "decision", "filter by decision: allowed or denied"},
+		{&f.filter.Outcome, "outcome", "filter by outcome: success or failure"},
+		{&f.filter.Policy, "policy", "filter by the policy that decided, or would have in monitor mode"},
+		{&f.filter.Delegation, "delegation", "filter by delegation"},
+		{&f.filter.Approval, "approval", "filter by approval: its request, decision and use"},
+		{&f.filter.Application, "application", "filter by the calling or reporting application"},
+		{&f.filter.Credential, "credential", "filter by the caller's credential"},
+		{&f.filter.Target, "target", "filter by target, such as agents/inbox-assistant"},
+		{&f.filter.SourceIP, "source-ip", "filter by source address"},
+		{&f.filter.RequestID, "request", "filter by request id"},
+		{&f.filter.TraceID, "trace", "filter by trace id"},
+		{&f.from, "from", "start of the period: a time such as 2026-04-17T08:00:00Z, or an age such as 2h"},
+		{&f.to, "to", "end of the period, exclusive: a time or an age"},
 	} {
 		flags.StringVar(text.to, text.name, "", text.doc)
 	}
-	mustComplete(cmd.RegisterFlagCompletionFunc("agent", a.completeAgents()))
-	mustComplete(cmd.RegisterFlagCompletionFunc("application", a.completeApplications()))
 }
 
 func (f *auditFlags) read(now time.Time) (err error) {
@@ -75,107 +75,79 @@ func timeOrAgo(flag, text string, now time.Time) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return time.Time{}, usagef("--%s is %q; it must be a time such as 2026-04-17T08:00:00Z, or how long ago, such as 2h", flag, text)
+		return time.Time{}, usagef("--%s is %q; it must be a time such as 2026-04-17T08:00:00Z, or an age such as 2h", flag, text)
 	}
 	return at, nil
 }
 
-func (a *app) auditQuery() *cobra.Command {
+func (a *app) auditQuery(r resource) *cobra.Command {
+	const examples = `--agent inbox-assistant --decision denied --from 24h
+--kind revoke,admin --oldest-first -o json
+--policy scopes-within-defaults --all -o json | jq -r '.[].session'`
 	var f auditFlags
-	var l listing
-	cmd := &cobra.Command{
-		Use:     "query",
-		Aliases: []string{"list"},
-		Short:   "Read the audit trail of all nodes, newest first",
-		Example: `  deputy audit query --agent inbox-assistant --decision denied --from 24h
-  deputy audit query --kind revoke,admin --oldest-first -o json
-  deputy audit query --policy scopes-within-defaults --all -o json | jq -r '.[].session'`,
-		Args: exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			if err := f.read(a.now()); err != nil {
-				return err
-			}
-			return a.showAudit(ctx, &l, func(ctx context.Context, l client.List) (*client.AuditPage, error) { return c.Audit(ctx, f.filter, l) })
-		}),
-	}
-	f.add(a, cmd)
-	l.flags(cmd)
-	cmd.Flags().BoolVar(&f.filter.OldestFirst, "oldest-first", false, "begin with the oldest")
-	return cmd
+	cmd := r.command("query", "Read the audit trail of all nodes, newest first", examples, func(in *input) (any, error) {
+		if err := f.read(a.now()); err != nil {
+			return nil, err
+		}
+		return nil, a.showAudit(in, func(l client.List) (*client.AuditPage, error) { return in.client.Audit(in.ctx, f.filter, l) })
+	})
+	f.add(cmd)
+	cmd.Flags().BoolVar(&f.filter.OldestFirst, "oldest-first", false, "show the oldest records first")
+	return a.paged(aliased(cmd, "list"))
 }
 
-func (a *app) auditSession() *cobra.Command {
-	var l listing
-	cmd := &cobra.Command{
-		Use:   "session ID",
-		Short: "Tell everything that a session did, in order",
-		Example: `  deputy audit session ses_01ks8n1x5b5e5fh2wwt0rrnq7a
-  deputy audit session ses_01ks8n1x5b5e5fh2wwt0rrnq7a -o json`,
-		Args: exactly("the session's id"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			l.all = true
-			err := a.showAudit(ctx, &l, func(ctx context.Context, l client.List) (*client.AuditPage, error) {
-				return c.SessionAudit(ctx, args[0], l)
-			})
-			if err != nil || a.output != formatTable {
-				return err
-			}
-			hops, err := c.Audit(ctx, client.AuditFilter{Target: args[0], Kind: "exchange", OldestFirst: true}, client.List{Limit: 1000})
-			if err != nil {
-				return err
-			}
-			for i := range hops.Items {
-				if hop := &hops.Items[i]; hop.Decision == "allowed" && hop.Session != "" {
-					a.note("it was handed on: %s is session %s; 'deputy audit session %s' tells what that did", chainText(hop), hop.Session, hop.Session)
-				}
-			}
-			return nil
-		}),
+func (a *app) auditSession(in *input) (any, error) {
+	in.all = true
+	err := a.showAudit(in, func(l client.List) (*client.AuditPage, error) { return in.client.SessionAudit(in.ctx, in.id, l) })
+	if err != nil || a.output != formatTable {
+		return nil, err
 	}
-	return cmd
+	hops, err := in.client.Audit(in.ctx, client.AuditFilter{Target: in.id, Kind: "exchange", OldestFirst: true}, client.List{Limit: 1000})
+	if err != nil {
+		return nil, err
+	}
+	for i := range hops.Items {
+		if hop := &hops.Items[i]; hop.Decision == "allowed" && hop.Session != "" {
+			a.note("a sub-agent continued this session (%s); 'deputy audit session %s' shows its records", chainText(hop), hop.Session)
+		}
+	}
+	return nil, nil
 }
 
-// showAudit gets the page asked for, or all of them.
-func (a *app) showAudit(ctx context.Context, l *listing, get func(context.Context, client.List) (*client.AuditPage, error)) error {
-	records, nodes, next := []wire.AuditRecord{}, map[string]string{}, ""
-	for {
-		p, err := get(ctx, l.list)
+// showAudit prints the requested pages of records.
+func (a *app) showAudit(in *input, get func(client.List) (*client.AuditPage, error)) error {
+	records := []wire.AuditRecord{}
+	var nodes []wire.AuditNode
+	next, err := in.eachPage(func(l client.List) (string, error) {
+		p, err := get(l)
 		if err != nil {
-			return err
+			return "", err
 		}
-		records = append(records, p.Items...)
-		for _, n := range p.Nodes {
-			if !n.Replied {
-				nodes[n.ID] = n.Error
-			}
-		}
-		if next = p.Next; !l.all || next == "" || next == l.list.After {
-			break
-		}
-		l.list.After = next
+		records, nodes = append(records, p.Items...), append(nodes, p.Nodes...)
+		return p.Next, nil
+	})
+	if err != nil {
+		return err
 	}
-	err := a.show(records, func(s *sheet) {
+	defer a.noteSilent(nodes)
+	return a.print(view{value: records, next: next, draw: func(s *sheet) {
 		s.row("TIME", "NODE", "KIND", "DECISION", "WHO", "WHAT", "REASON", "SESSION")
 		for i := range records {
 			r := &records[i]
 			s.row(r.Time.Time().Format("2006-01-02 15:04:05.000Z"), fmt.Sprintf("%s:%d", r.Node, r.Sequence), r.Kind, decisionText(r),
 				chainText(r), brief(whatText(r)), r.Reason, r.Session)
 		}
-	})
-	if err != nil {
-		return err
-	}
-	if next != "" && !l.all {
-		a.note("there are more: --after %s, or --all", next)
-	}
-	a.noteSilent(nodes)
-	return nil
+	}})
 }
 
-// noteSilent warns of every node whose records are missing.
-func (a *app) noteSilent(nodes map[string]string) {
-	for _, id := range slices.Sorted(maps.Keys(nodes)) {
-		a.note("warning: the records of %s are missing: %s", id, nodes[id])
+// noteSilent warns once about each node that did not reply.
+func (a *app) noteSilent(nodes []wire.AuditNode) {
+	warned := map[string]bool{}
+	for _, n := range nodes {
+		if !n.Replied && !warned[n.ID] {
+			warned[n.ID] = true
+			a.note("warning: the records of %s are missing: %s", n.ID, n.Error)
+		}
 	}
 }
 
@@ -185,19 +157,7 @@ func chainText(r *wire.AuditRecord) string {
 	for _, link := range r.Chain {
 		links = append(links, link.User+link.Agent)
 	}
-	switch {
-	case len(links) > 0:
-		return strings.Join(links, " → ")
-	case r.Agent != "":
-		return r.Agent
-	case r.Principal != "":
-		return r.Principal
-	case r.Application != "":
-		return r.Application
-	case r.Credential != "":
-		return r.Credential
-	}
-	return r.SourceIP
+	return cmp.Or(strings.Join(links, " → "), r.Agent, r.Principal, r.Application, r.Credential, r.SourceIP)
 }
 
 // whatText shows what was done, to what.
@@ -206,7 +166,7 @@ func whatText(r *wire.AuditRecord) string {
 	if r.Kind == "mint" || r.Kind == "exchange" {
 		parts = []string{r.Scope}
 	}
-	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " ")
+	return strings.Join(nonEmpty(parts...), " ")
 }
 
 func decisionText(r *wire.AuditRecord) string {
@@ -225,38 +185,34 @@ func (a *app) auditTail() *cobra.Command {
 	var lines int
 	cmd := &cobra.Command{
 		Use:   "tail",
-		Short: "Show the newest records, and with -f those to come",
+		Short: "Show the newest records, and follow new ones with -f",
 		Example: `  deputy audit tail -f
   deputy audit tail -f --decision denied -o json | jq -r .reason`,
 		Args: exactly(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := errors.Join(a.checkFormat(), f.read(a.now())); err != nil {
+		RunE: a.local(func(ctx context.Context, _ []string) error {
+			if err := f.read(a.now()); err != nil {
 				return err
 			}
 			if lines < 1 || lines > 1000 {
 				return usagef("--lines is %d; it must be between 1 and 1000", lines)
 			}
-			c, err := a.client()
-			if err != nil {
-				return err
-			}
-			a.started = true
-			return a.tail(cmd.Context(), c, &f.filter, lines, follow)
-		},
+			return a.tail(ctx, &f.filter, lines, follow)
+		}),
 	}
-	f.add(a, cmd)
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on until interrupted")
-	cmd.Flags().IntVarP(&lines, "lines", "n", 20, "how many to begin with")
+	f.add(cmd)
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print new records until interrupted")
+	cmd.Flags().IntVarP(&lines, "lines", "n", 20, "number of existing records to show")
 	return cmd
 }
 
-// tail shows records one a line: what the others of a table are not known yet. JSON is that of the log, a record a line.
-func (a *app) tail(ctx context.Context, c *client.Client, f *client.AuditFilter, lines int, follow bool) error {
-	ask := func(f client.AuditFilter, l client.List) (*client.AuditPage, error) {
-		ctx, cancel := context.WithTimeout(ctx, a.timeout)
-		defer cancel()
-		p, err := c.Audit(ctx, f, l)
-		return p, late(ctx, err, a.timeout)
+// tail prints one record per line. It cannot align columns, because later records are not known yet.
+func (a *app) tail(ctx context.Context, f *client.AuditFilter, lines int, follow bool) error {
+	ask := func(f client.AuditFilter, l client.List) (p *client.AuditPage, err error) {
+		err = a.call(ctx, func(ctx context.Context, c *client.Client) error {
+			p, err = c.Audit(ctx, f, l)
+			return err
+		})
+		return p, err
 	}
 	p, err := ask(*f, client.List{Limit: lines})
 	if err != nil {
@@ -324,6 +280,6 @@ func (a *app) tailLine(r *wire.AuditRecord) error {
 	parts := []string{
 		r.Time.Time().Format("15:04:05.000"), fmt.Sprintf("%s:%d", r.Node, r.Sequence), r.Kind, decisionText(r), chainText(r), whatText(r), r.Reason, r.Session,
 	}
-	_, err := fmt.Fprintln(a.out, printable(strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "  ")))
+	_, err := fmt.Fprintln(a.out, printable(strings.Join(nonEmpty(parts...), "  ")))
 	return err
 }

@@ -50,7 +50,7 @@ func TestAuditLogIsVerifiedWithoutACluster(t *testing.T) {
 	for _, folder := range []string{dir, filepath.Dir(dir)} {
 		o := deputy(t, "", "audit", "verify", folder, "--keys", witnesses)
 		require.Equal(t, exitDone, o.code, "%s", o.err)
-		require.Contains(t, o.out, "The log is whole.")
+		require.Contains(t, o.out, "The log is intact.")
 	}
 	segment := filepath.Join(dir, "00000000000000000001.jsonl")
 	text, err := os.ReadFile(segment)
@@ -68,7 +68,7 @@ func TestAuditLogIsVerifiedWithoutACluster(t *testing.T) {
 	require.NoError(t, os.WriteFile(witnesses, []byte(`{"keys":[]}`), 0o600))
 	o = deputy(t, "", "audit", "verify", dir, "--keys", witnesses)
 	require.Equal(t, exitFailed, o.code)
-	require.Contains(t, o.err, "holds no keys")
+	require.Contains(t, o.err, "no keys were found")
 	o = deputy(t, "", "audit", "verify", dir, "--addr", "http://127.0.0.1:1")
 	require.Equal(t, exitUnreachable, o.code, "it is not said to be whole where nobody could say by which keys")
 }

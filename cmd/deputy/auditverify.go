@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"encoding/json"
@@ -32,7 +33,7 @@ func readWitnesses(text []byte) (w witnesses, err error) {
 		Keys        []wire.AuditKey    `json:"keys"`
 	}
 	if err := json.Unmarshal(text, &all); err != nil {
-		return w, fmt.Errorf("this is not what 'deputy audit checkpoints -o json' prints: %w", err)
+		return w, fmt.Errorf("expected the output of 'deputy audit checkpoints -o json': %w", err)
 	}
 	w = witnesses{keys: map[string]ed25519.PublicKey{}, checkpoints: all.Checkpoints}
 	for _, k := range all.Keys {
@@ -42,7 +43,7 @@ func readWitnesses(text []byte) (w witnesses, err error) {
 		w.keys[k.Node] = k.Key
 	}
 	if len(w.keys) == 0 {
-		return w, errors.New("it holds no keys")
+		return w, errors.New("no keys were found")
 	}
 	return w, nil
 }
@@ -59,22 +60,16 @@ func (a *app) witnesses(ctx context.Context, file string) (w witnesses, err erro
 		}
 		return w, nil
 	}
-	c, err := a.client()
-	if err != nil {
-		return w, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	held, err := c.AuditCheckpoints(ctx)
-	if err != nil {
-		return w, late(ctx, err, a.timeout)
-	}
-	for _, n := range held.Nodes {
-		if !n.Replied {
-			a.note("warning: what %s holds is missing: %s", n.ID, n.Error)
+	err = a.call(ctx, func(ctx context.Context, c *client.Client) error {
+		held, err := c.AuditCheckpoints(ctx)
+		if err != nil {
+			return err
 		}
-	}
-	if text, err = json.Marshal(held); err != nil {
+		a.noteSilent(held.Nodes)
+		text, err = json.Marshal(held)
+		return err
+	})
+	if err != nil {
 		return w, err
 	}
 	return readWitnesses(text)
@@ -85,25 +80,21 @@ func (a *app) auditVerify() *cobra.Command {
 	var peers []string
 	cmd := &cobra.Command{
 		Use:   "verify [DIR|FILE]",
-		Short: "Check a node's audit log, record by record, and name the first bad one",
+		Short: "Verify a node's audit log and report the first invalid record",
 		Long: `Check a node's audit log: its folder, or a copy of it (default: the current folder).
 Given one segment (.jsonl or .jsonl.zst), the command checks only the records in that file.
 
-Every change of a byte is found, and every record that is missing, at the end as well: the file head beside the
-segments says how far the log reaches, signed by the node. Copy it first where the node is running.
+The command detects any changed byte and any missing record. It also detects a truncated log, because the signed
+file "head" records where the log ends. If you copy the log of a running node, copy that file first.
 
-Keys and the checkpoints of other nodes come from the cluster, or, to check it elsewhere, from a file that
-'deputy audit checkpoints -o json' wrote. The exit code is 1 where anything is wrong.`,
+The keys and the checkpoints of other nodes come from the cluster. To verify without a cluster, pass the output of
+'deputy audit checkpoints -o json' to --keys. The exit code is 1 if the log has any problem.`,
 		Example: `  deputy audit verify /var/lib/deputy/data/audit
   deputy audit checkpoints -o json > witnesses.json
   deputy audit verify ./copy-of-audit --keys witnesses.json`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.checkFormat(); err != nil {
-				return err
-			}
-			a.started = true
-			w, err := a.witnesses(cmd.Context(), keys)
+		RunE: a.local(func(ctx context.Context, args []string) error {
+			w, err := a.witnesses(ctx, keys)
 			if err != nil {
 				return fmt.Errorf("getting the keys of the nodes: %w", err)
 			}
@@ -113,7 +104,7 @@ Keys and the checkpoints of other nodes come from the cluster, or, to check it e
 					return err
 				}
 				if unreadable > 0 {
-					a.note("warning: %d lines of %s are no checkpoints", unreadable, file)
+					a.note("warning: %d lines of %s are not checkpoints", unreadable, file)
 				}
 				w.checkpoints = append(w.checkpoints, more...)
 			}
@@ -124,15 +115,15 @@ Keys and the checkpoints of other nodes come from the cluster, or, to check it e
 			if inner := filepath.Join(dir, "audit"); isFolder(inner) { // a data folder
 				dir = inner
 			}
-			report, err := audit.Verify(cmd.Context(), dir, audit.VerifyOptions{Keys: w.keys, Checkpoints: w.checkpoints})
+			report, err := audit.Verify(ctx, dir, audit.VerifyOptions{Keys: w.keys, Checkpoints: w.checkpoints})
 			if err != nil {
 				return err
 			}
 			return a.showReport(dir, report)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&keys, "keys", "", "file with keys and checkpoints, from 'deputy audit checkpoints -o json'; - is standard input (default: ask the cluster)")
-	cmd.Flags().StringArrayVar(&peers, "peers", nil, "peers.jsonl from the audit folder of another node: further checkpoints (repeatable)")
+	cmd.Flags().StringArrayVar(&peers, "peers", nil, "read more checkpoints from another node's peers.jsonl (repeatable)")
 	return cmd
 }
 
@@ -142,7 +133,7 @@ func isFolder(path string) bool {
 }
 
 func (a *app) showReport(dir string, r *audit.Report) error {
-	label, verdict := "Folder", "The log is whole."
+	label, verdict := "Folder", "The log is intact."
 	if !isFolder(dir) {
 		label, verdict = "File", "The records in this file are intact. Verify the folder to detect missing records."
 	}
@@ -165,7 +156,7 @@ func (a *app) showReport(dir string, r *audit.Report) error {
 			s.field("Not sealed yet", fmt.Sprintf("%d records at the end", r.Last-r.Sealed))
 		}
 		if r.Unusable > 0 {
-			s.field("Left aside", fmt.Sprintf("%d checkpoints without a good signature of a known node", r.Unusable))
+			s.field("Ignored", fmt.Sprintf("%d checkpoints without a valid signature from a known node", r.Unusable))
 		}
 		for i := range r.Problems {
 			s.field("Problem", r.Problems[i].String())
@@ -175,7 +166,7 @@ func (a *app) showReport(dir string, r *audit.Report) error {
 		return err
 	}
 	if !r.OK() {
-		return fmt.Errorf("the audit log is not whole: %s", r.Problems[0].String())
+		return fmt.Errorf("the audit log is damaged: %s", r.Problems[0].String())
 	}
 	if a.output == formatTable {
 		_, err = fmt.Fprintln(a.out, verdict)
@@ -183,40 +174,25 @@ func (a *app) showReport(dir string, r *audit.Report) error {
 	return err
 }
 
-func (a *app) auditCheckpoints() *cobra.Command {
-	return &cobra.Command{
-		Use:     "checkpoints",
-		Short:   "Show what the nodes hold of each other's logs, with the keys to check it by",
-		Example: "  deputy audit checkpoints -o json > witnesses.json",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			held, err := c.AuditCheckpoints(ctx)
-			if err != nil {
-				return err
-			}
-			err = a.show(held, func(s *sheet) {
-				s.row("NODE", "THROUGH", "SIGNED", "HELD BY", "HEAD")
-				for _, k := range held.Checkpoints {
-					s.row(k.Node, strconv.FormatUint(k.Through, 10), s.when(k.Time), k.HeldBy, brief(k.Head))
-				}
-			})
-			silent := map[string]string{}
-			for _, n := range held.Nodes {
-				if !n.Replied {
-					silent[n.ID] = n.Error
-				}
-			}
-			a.noteSilent(silent)
-			return err
-		}),
+func (a *app) auditCheckpoints(in *input) (any, error) {
+	held, err := in.client.AuditCheckpoints(in.ctx)
+	if err != nil {
+		return nil, err
 	}
+	defer a.noteSilent(held.Nodes)
+	return nil, a.show(held, func(s *sheet) {
+		s.row("NODE", "THROUGH", "SIGNED", "HELD BY", "HEAD")
+		for _, k := range held.Checkpoints {
+			s.row(k.Node, fmt.Sprint(k.Through), s.when(k.Time), k.HeldBy, brief(k.Head))
+		}
+	})
 }
 
 func (a *app) auditProve() *cobra.Command {
 	var keys, check string
 	cmd := &cobra.Command{
 		Use:   "prove NODE SEQUENCE",
-		Short: "Prove that a record stands in a node's log, or check such a proof",
+		Short: "Prove that a node's log contains a record, or verify such a proof",
 		Example: `  deputy audit prove n1 4711 -o json > proof.json
   deputy audit prove --check proof.json --keys witnesses.json`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -224,100 +200,74 @@ func (a *app) auditProve() *cobra.Command {
 				return nil
 			}
 			if check != "" || len(args) != 2 {
-				return usagef("either a node and the number of a record are needed, or --check FILE")
+				return usagef("pass either a node and a sequence number, or --check FILE")
 			}
 			if _, err := strconv.ParseUint(args[1], 10, 64); err != nil {
-				return usagef("%q is no number of a record", args[1])
+				return usagef("%q is not a sequence number", args[1])
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.checkFormat(); err != nil {
-				return err
-			}
-			a.started = true
+		RunE: a.local(func(ctx context.Context, args []string) error {
 			var text []byte
 			var err error
 			if check != "" {
 				text, err = a.readFile(check, audit.MaxLine*4)
 			} else {
-				text, err = a.getProof(cmd.Context(), args)
+				text, err = a.getProof(ctx, args)
 			}
 			if err != nil {
 				return err
 			}
 			var proof audit.Proof
 			if err := json.Unmarshal(text, &proof); err != nil {
-				return fmt.Errorf("this is no proof: %w", err)
+				return fmt.Errorf("reading the proof: %w", err)
 			}
-			w, err := a.witnesses(cmd.Context(), keys)
+			w, err := a.witnesses(ctx, keys)
 			if err != nil {
 				return fmt.Errorf("getting the keys of the nodes: %w", err)
 			}
 			key, known := w.keys[proof.Checkpoint.Node]
 			if !known {
-				return fmt.Errorf("no key is known of node %q", proof.Checkpoint.Node)
+				return fmt.Errorf("the key of node %q is unknown", proof.Checkpoint.Node)
 			}
 			if err := audit.VerifyProof(&proof, nil, key); err != nil {
-				return fmt.Errorf("the proof doesn't hold: %w", err)
+				return fmt.Errorf("the proof is invalid: %w", err)
 			}
 			return a.show(&proof, func(s *sheet) {
 				s.field("Proven", fmt.Sprintf("record %d of node %s, signed by its key at %s", proof.Sequence, proof.Checkpoint.Node, proof.Checkpoint.Time))
 				s.field("Path", fmt.Sprintf("%d hashes to the root over records %d to %d", len(proof.Path), proof.Checkpoint.First, proof.Checkpoint.Through))
 				s.field("Record", proof.Record)
 			})
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&keys, "keys", "", "file with keys, from 'deputy audit checkpoints -o json' (default: ask the cluster)")
-	cmd.Flags().StringVar(&check, "check", "", "file with a proof to check, in place of asking for one")
+	cmd.Flags().StringVar(&check, "check", "", "verify the proof in this file instead of requesting one")
 	return cmd
 }
 
-func (a *app) getProof(ctx context.Context, args []string) ([]byte, error) {
-	c, err := a.client()
+func (a *app) getProof(ctx context.Context, args []string) (text []byte, err error) {
+	sequence, _ := strconv.ParseUint(args[1], 10, 64) // Args has checked it
+	err = a.call(ctx, func(ctx context.Context, c *client.Client) error {
+		proof, err := c.AuditProof(ctx, args[0], sequence)
+		if err == nil {
+			text, err = json.Marshal(proof)
+		}
+		return err
+	})
+	return text, err
+}
+
+func (a *app) auditSinks(in *input) (any, error) {
+	all, err := in.client.AuditSinks(in.ctx)
 	if err != nil {
 		return nil, err
 	}
-	sequence, _ := strconv.ParseUint(args[1], 10, 64) // as checked before
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	proof, err := c.AuditProof(ctx, args[0], sequence)
-	if err != nil {
-		return nil, late(ctx, err, a.timeout)
-	}
-	return json.Marshal(proof)
-}
-
-func (a *app) auditSinks() *cobra.Command {
-	return &cobra.Command{
-		Use:     "sinks",
-		Short:   "Show how far the records of each node have got to where they are sent",
-		Example: "  deputy audit sinks",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := c.AuditSinks(ctx)
-			if err != nil {
-				return err
-			}
-			err = a.show(all, func(s *sheet) {
-				s.row("NODE", "SINK", "CONFIRMED", "BEHIND", "LAG", "LOST", "FAILURES", "STATE")
-				for _, k := range all.Sinks {
-					state := "delivering"
-					if k.Error != "" {
-						state = brief(k.Error)
-					}
-					s.row(k.Node, k.Name, strconv.FormatUint(k.Confirmed, 10), strconv.FormatUint(k.Behind, 10), secondsText(int64(k.LagSeconds)),
-						strconv.FormatUint(k.Lost, 10), strconv.FormatUint(k.Failures, 10), state)
-				}
-			})
-			silent := map[string]string{}
-			for _, n := range all.Nodes {
-				if !n.Replied {
-					silent[n.ID] = n.Error
-				}
-			}
-			a.noteSilent(silent)
-			return err
-		}),
-	}
+	defer a.noteSilent(all.Nodes)
+	return nil, a.show(all, func(s *sheet) {
+		s.row("NODE", "SINK", "CONFIRMED", "BEHIND", "LAG", "LOST", "FAILURES", "STATE")
+		for _, k := range all.Sinks {
+			s.row(k.Node, k.Name, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Behind), secondsText(int64(k.LagSeconds)),
+				fmt.Sprint(k.Lost), fmt.Sprint(k.Failures), cmp.Or(brief(k.Error), "delivering"))
+		}
+	})
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -27,7 +26,7 @@ func (a *app) bulkCommand() *cobra.Command {
 	}, a.bulkLoad())
 }
 
-// maxReported bounds the refused lines that are told of one by one.
+// maxReported bounds the refused lines that are reported individually.
 const maxReported = 20
 
 func (a *app) bulkLoad() *cobra.Command {
@@ -35,40 +34,31 @@ func (a *app) bulkLoad() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "load FILE.jsonl|-",
 		Short: "Load agents, principals and delegations from JSON lines",
-		Long: `Load agents, principals and delegations, one JSON object a line:
+		Long: `Load agents, principals and delegations, one JSON object per line:
 
   {"agent": {"profile": {"name": "a-1", "agent_type": "autonomous"}, "default_scopes": ["mail.read"]}}
-  {"principal": {"id": "user@company.com"}}
-  {"delegation": {"principal_id": "user@company.com", "agent_id": "a-1", "scopes": ["mail.read"], "duration_seconds": 3600}}
+  {"principal": {"id": "user@example.com"}}
+  {"delegation": {"principal_id": "user@example.com", "agent_id": "a-1", "scopes": ["mail.read"], "duration_seconds": 3600}}
 
-A line may rest on the lines before it. The file is sent in batches, each of which is one write; a line that
-is refused does not stop the others. --timeout bounds one batch, not the whole file.`,
+A line may refer to objects from earlier lines. The command sends the file in batches, and each batch is one write.
+A refused line does not stop the others. --timeout applies to each batch.`,
 		Example: `  deputy bulk load fleet.jsonl
   generate-fleet | deputy bulk load - --skip-existing`,
 		Args: exactly("the file"),
 	}
 	// A long file takes longer than one call may, so each batch gets the timeout for itself.
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := a.checkFormat(); err != nil {
+	cmd.RunE = a.local(func(ctx context.Context, args []string) error {
+		if _, err := a.client(); err != nil {
 			return err
 		}
-		c, err := a.client()
+		source, err := a.open(args[0])
 		if err != nil {
 			return err
 		}
-		a.started = true
-		source := a.in
-		if args[0] != "-" {
-			f, err := os.Open(args[0])
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			source = f
-		}
-		l := &loader{app: a, client: c, ensurePrincipal: ensurePrincipal, skipExisting: skipExisting}
+		defer source.Close()
+		l := &loader{app: a, ensurePrincipal: ensurePrincipal, skipExisting: skipExisting}
 		began := a.now()
-		loadErr := l.load(cmd.Context(), source)
+		loadErr := l.load(ctx, source)
 		l.summary.Seconds = a.now().Sub(began).Seconds()
 		// Also after a failure it is good to know how far it came.
 		if err := a.show(l.summary, l.summary.draw); err != nil {
@@ -78,9 +68,9 @@ is refused does not stop the others. --timeout bounds one batch, not the whole f
 			loadErr = fmt.Errorf("%d of %d lines were refused", l.summary.Refused, l.summary.Lines)
 		}
 		return loadErr
-	}
-	cmd.Flags().BoolVar(&ensurePrincipal, "ensure-principal", false, "a delegation makes its principal where there is none")
-	cmd.Flags().BoolVar(&skipExisting, "skip-existing", false, "objects that are there already are no failure")
+	})
+	cmd.Flags().BoolVar(&ensurePrincipal, "ensure-principal", false, "create the principal of a delegation if it does not exist")
+	cmd.Flags().BoolVar(&skipExisting, "skip-existing", false, "skip objects that already exist instead of failing")
 	return cmd
 }
 
@@ -106,7 +96,6 @@ func (b *bulkSummary) draw(s *sheet) {
 // loader gathers lines into batches.
 type loader struct {
 	*app
-	client                        *client.Client
 	ensurePrincipal, skipExisting bool
 	summary                       bulkSummary
 
@@ -184,7 +173,7 @@ func (l *loader) add(ctx context.Context, number int, text []byte) error {
 		}
 	}
 	if set != 1 {
-		return fmt.Errorf("line %d holds %d of agent, principal and delegation; it should hold one", number, set)
+		return fmt.Errorf("line %d contains %d of the keys agent, principal and delegation; it must contain exactly one", number, set)
 	}
 	if len(item) > maxBatchBytes {
 		return fmt.Errorf("line %d has %d bytes; at most %d fit into one request", number, len(item), maxBatchBytes)
@@ -235,10 +224,11 @@ func (l *loader) send(ctx context.Context) error {
 
 func (l *loader) post(ctx context.Context, batch *bulkBatch) (*wire.BulkAnswer, error) {
 	for attempt := 0; ; attempt++ {
-		call, cancel := context.WithTimeout(ctx, l.timeout)
-		answer, err := l.client.Bulk(call, batch, l.ensurePrincipal)
-		err = late(call, err, l.timeout)
-		cancel()
+		var answer *wire.BulkAnswer
+		err := l.call(ctx, func(ctx context.Context, c *client.Client) (err error) {
+			answer, err = c.Bulk(ctx, batch, l.ensurePrincipal)
+			return err
+		})
 		var refused *client.Error
 		if !errors.As(err, &refused) || refused.Code != identity.CodeRateLimited || attempt == rateWaits {
 			return answer, err

@@ -14,29 +14,22 @@ import (
 )
 
 func (a *app) clusterCommand() *cobra.Command {
-	return group(&cobra.Command{
-		Use:   "cluster",
-		Short: "The cluster: its nodes, who leads, who may join",
-	}, a.clusterMembers(), a.clusterStatus(), a.clusterJoinToken(), a.clusterDrain(), a.clusterRemove(), a.clusterTransfer(),
-		a.clusterRotateKeys(), a.clusterRotateGossip(), a.clusterSettings(), a.clusterSnapshot(), a.clusterRestore(), a.clusterOpen(), a.clusterFinishUpgrade())
+	r := resource{app: a, path: "cluster", noun: "node", idName: "NODE", sample: "n4", idsFrom: "/api/v1/cluster/members"}
+	return group(&cobra.Command{Use: "cluster", Short: "Manage nodes, keys, settings and backups"},
+		r.command("members", "List the nodes as the responding node sees them", "", listMembers),
+		r.command("status", "Show the leader, the health of each node, and how many voters may fail", "-o json | jq .may_fail", a.clusterStatus),
+		a.clusterJoinToken(r), clusterDrain(r), a.clusterRemove(r), clusterTransfer(r), clusterRotateKeys(r), clusterRotateGossip(r),
+		a.clusterSettings(), a.clusterSnapshot(), a.clusterRestore(r), clusterOpen(r), a.clusterFinishUpgrade(r),
+	)
 }
 
-func (a *app) clusterMembers() *cobra.Command {
-	return &cobra.Command{
-		Use:     "members",
-		Short:   "List the nodes, as the one that answers sees them",
-		Example: "  deputy cluster members",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			p, err := c.Members(ctx)
-			if err != nil {
-				return err
-			}
-			return showPage(a, p, "ID STATE ROLE URL CLUSTER GOSSIP JOINED", func(s *sheet, m *wire.Member) {
-				s.row(m.ID, m.State, memberRole(m), m.PublicURL, m.ClusterAddress, m.GossipAddress, s.when(m.JoinedAt))
-			})
-		}),
+func listMembers(in *input) (any, error) {
+	get := func(ctx context.Context, _ client.List) (*client.Page[wire.Member], error) {
+		return in.client.Members(ctx)
 	}
+	return list(in, get, "ID STATE ROLE URL CLUSTER GOSSIP JOINED", func(s *sheet, m *wire.Member) {
+		s.row(m.ID, m.State, memberRole(m), m.PublicURL, m.ClusterAddress, m.GossipAddress, s.when(m.JoinedAt))
+	})
 }
 
 func memberRole(m *wire.Member) string {
@@ -56,7 +49,7 @@ type clusterStatus struct {
 	NodesAlive  int           `json:"nodes_alive"`
 	// MayFail is how many more voters can fail before writes stop; -1 where they have stopped.
 	MayFail int `json:"may_fail"`
-	// MintingClosed says why nothing is minted anywhere.
+	// MintingClosed explains why nothing is minted anywhere.
 	MintingClosed string            `json:"minting_closed,omitempty"`
 	Members       []wire.Member     `json:"members"`
 	Freshness     []wire.NodeStatus `json:"freshness"`
@@ -95,73 +88,56 @@ func writesText(mayFail int) string {
 	case mayFail < 0:
 		return "stopped: too few voters are alive"
 	case mayFail == 0:
-		return "go on, but stop if one more voter fails"
+		return "available, but stop if one more voter fails"
 	}
-	return fmt.Sprintf("go on, also with %d more failing", mayFail)
+	return fmt.Sprintf("available; %d more of the voters may fail", mayFail)
 }
 
-func (a *app) clusterStatus() *cobra.Command {
-	return &cobra.Command{
-		Use:     "status",
-		Short:   "Say whether the cluster has a leader, and how many voters may still fail",
-		Example: "  deputy cluster status -o json | jq .may_fail",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			settings, err := c.Settings(ctx)
-			if err != nil {
-				return err
-			}
-			members, err := c.Members(ctx)
-			if err != nil {
-				return err
-			}
-			nodes, err := c.Status(ctx)
-			if err != nil {
-				return err
-			}
-			status := statusOf(settings, members.Items, nodes.Items)
-			if !settings.ProtectPolicies && slices.ContainsFunc(nodes.Items, func(n wire.NodeStatus) bool { return n.Format >= 2 }) {
-				a.note("warning: policies are %s", protectionText(settings))
-			}
-			return a.show(status, func(s *sheet) {
-				s.field("Cluster", status.Settings.ClusterID)
-				s.field("Issuer", status.Settings.Issuer)
-				s.field("Leader", dash(status.Leader))
-				s.field("Voters", fmt.Sprintf("%d of %d alive", status.VotersAlive, status.Voters))
-				s.field("Nodes", fmt.Sprintf("%d of %d alive", status.NodesAlive, status.Nodes))
-				s.field("Writes", writesText(status.MayFail))
-				s.field("Minting", orOpen(status.MintingClosed))
-				s.field("Format", formatText(status.Freshness))
-				s.gap()
-				s.row("NODE", "STATE", "ROLE", "FRESH", "APPLIED", "KEY", "VERSION", "NOTE")
-				for i := range status.Members {
-					m := &status.Members[i]
-					s.node(m, nodeStatus(status.Freshness, m.ID))
-				}
-			})
-		}),
+func (a *app) clusterStatus(in *input) (any, error) {
+	settings, err := in.client.Settings(in.ctx)
+	if err != nil {
+		return nil, err
 	}
+	members, err := in.client.Members(in.ctx)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := in.client.Status(in.ctx)
+	if err != nil {
+		return nil, err
+	}
+	status := statusOf(settings, members.Items, nodes.Items)
+	if !settings.ProtectPolicies && slices.ContainsFunc(nodes.Items, func(n wire.NodeStatus) bool { return n.Format >= 2 }) {
+		a.note("warning: policies are %s", protectionText(settings))
+	}
+	return nil, a.show(status, func(s *sheet) {
+		s.field("Cluster", status.Settings.ClusterID)
+		s.field("Issuer", status.Settings.Issuer)
+		s.field("Leader", dash(status.Leader))
+		s.field("Voters", fmt.Sprintf("%d of %d alive", status.VotersAlive, status.Voters))
+		s.field("Nodes", fmt.Sprintf("%d of %d alive", status.NodesAlive, status.Nodes))
+		s.field("Writes", writesText(status.MayFail))
+		s.field("Minting", orOpen(status.MintingClosed))
+		s.field("Format", formatText(status.Freshness))
+		s.gap()
+		s.row("NODE", "STATE", "ROLE", "FRESH", "APPLIED", "KEY", "VERSION", "NOTE")
+		for i := range status.Members {
+			m := &status.Members[i]
+			s.node(m, nodeStatus(status.Freshness, m.ID))
+		}
+	})
 }
 
-func (a *app) clusterTransfer() *cobra.Command {
+func clusterTransfer(r resource) *cobra.Command {
 	var to string
-	cmd := &cobra.Command{
-		Use:     "transfer-leadership",
-		Short:   "Hand the lead to another voter, such as before maintenance",
-		Example: "  deputy cluster transfer-leadership --to n2",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			transfer, err := c.TransferLeadership(ctx, to)
-			if err != nil {
-				return err
-			}
-			return a.show(transfer, func(s *sheet) {
-				s.field("From", transfer.From)
-				s.field("To", transfer.To)
-			})
-		}),
-	}
-	cmd.Flags().StringVar(&to, "to", "", "a voter's id (default: the one that is furthest along)")
+	cmd := r.command("transfer-leadership", "Make another voter the leader, for example before maintenance", "--to n2", func(in *input) (any, error) {
+		transfer, err := in.client.TransferLeadership(in.ctx, to)
+		return view{value: transfer, draw: func(s *sheet) {
+			s.field("From", transfer.From)
+			s.field("To", transfer.To)
+		}}, err
+	})
+	cmd.Flags().StringVar(&to, "to", "", "id of the new leader (default: the voter with the most recent log)")
 	return cmd
 }
 
@@ -172,7 +148,7 @@ func orOpen(closed string) string {
 	return "closed: " + closed + "; see deputy cluster open --help"
 }
 
-// nodeStatus is what a node says of itself; a node that was not asked says so in its error.
+// nodeStatus returns a node's own report, or one with an error if the node was not asked.
 func nodeStatus(nodes []wire.NodeStatus, id string) *wire.NodeStatus {
 	if i := slices.IndexFunc(nodes, func(n wire.NodeStatus) bool { return n.ID == id }); i >= 0 {
 		return &nodes[i]
@@ -180,7 +156,7 @@ func nodeStatus(nodes []wire.NodeStatus, id string) *wire.NodeStatus {
 	return &wire.NodeStatus{ID: id, Error: "was not asked"}
 }
 
-// worthANote is how far a clock is off before it is told: a quarter of what costs a node its lease.
+// worthANote is how far a clock is off before the status shows it: a quarter of what costs a node its lease.
 const worthANote = 500 * time.Millisecond
 
 // node draws a member's row: what is known of it, and a note of all that is not as it should be.
@@ -201,7 +177,7 @@ func (s *sheet) node(m *wire.Member, n *wire.NodeStatus) {
 		notes = append(notes, "draining")
 	}
 	if n.PendingRevocations > 0 {
-		notes = append(notes, fmt.Sprintf("keeps %d revocations until there is a majority", n.PendingRevocations))
+		notes = append(notes, fmt.Sprintf("%d revocations wait for a majority", n.PendingRevocations))
 	}
 	if off := time.Duration(n.ClockOffsetMilliseconds * float64(time.Millisecond)); off.Abs() > worthANote {
 		notes = append(notes, "clock off by "+rounded(off))
@@ -210,5 +186,5 @@ func (s *sheet) node(m *wire.Member, n *wire.NodeStatus) {
 	s.row(m.ID, m.State, memberRole(m), fresh, fmt.Sprint(n.AppliedIndex), keys, versionText(n), commas(notes))
 }
 
-// shortKey is as much of a key's id as tells keys apart.
+// shortKey returns enough of a key id to distinguish keys.
 func shortKey(id string) string { return id[:min(len(id), 8)] }

@@ -21,7 +21,7 @@ func TestStatusSaysHowManyVotersMayFail(t *testing.T) {
 		mayFail string
 		words   string
 	}{
-		{[]string{member("n1", "alive", "voter", true), member("n2", "alive", "voter", false), member("n3", "alive", "voter", false), member("n4", "alive", "nonvoter", false)}, "1", "also with 1 more failing"},
+		{[]string{member("n1", "alive", "voter", true), member("n2", "alive", "voter", false), member("n3", "alive", "voter", false), member("n4", "alive", "nonvoter", false)}, "1", "1 more of the voters may fail"},
 		{[]string{member("n1", "alive", "voter", true), member("n2", "alive", "voter", false), member("n3", "unreachable", "voter", false)}, "0", "stop if one more voter fails"},
 		{[]string{member("n1", "alive", "voter", false), member("n2", "unreachable", "voter", false), member("n3", "unreachable", "voter", false)}, "-1", "stopped: too few"},
 		{[]string{member("n1", "alive", "voter", true)}, "0", "stop if one more"},
@@ -57,13 +57,13 @@ Issuer   https://deputy.company.com
 Leader   n1
 Voters   2 of 3 alive
 Nodes    3 of 4 alive
-Writes   go on, but stop if one more voter fails
+Writes   available, but stop if one more voter fails
 Minting  open
 Format   1; 2 once n2, n3 can read it
 
 NODE  STATE        ROLE      FRESH                  APPLIED  KEY                VERSION  NOTE
 n1    alive        leader    yes, as of 312 ms ago  112      cvBssUEh 2MUqr9kb  v1.1.0   clock off by -700ms
-n2    alive        voter     NO: no leader          110      QQ                 older    no leader for 3s, draining, keeps 3 revocations until there is a majority
+n2    alive        voter     NO: no leader          110      QQ                 older    no leader for 3s, draining, 3 revocations wait for a majority
 n3    unreachable  voter     unknown                -        -                  -        did not answer within 3s
 n4    alive        nonvoter  unknown                -        -                  -        was not asked
 `, got.out)
@@ -92,12 +92,12 @@ func TestMembershipCommandsSayWhatComesNext(t *testing.T) {
 		"GET /api/v1/settings": answer(`{"cluster_id":"cls_1","issuer":"https://a","lease_milliseconds":10000,"offline_token_ttl_seconds":300,"revocations_kept_seconds":14464}`),
 	})
 	for args, want := range map[string]string{
-		"cluster drain n4":                        "Node      n4\nDraining  yes\nNext      deputy cluster remove n4, or stop it for maintenance; --undo takes this back\n",
+		"cluster drain n4":                        "Node      n4\nDraining  yes\nNext      deputy cluster remove n4, or stop it for maintenance; --undo ends the drain\n",
 		"cluster drain n4 --undo":                 "Node      n4\nDraining  no\n",
-		"cluster remove n4":                       "Removed     n4\nIts tokens  stay good until they end\nNext        its process ends by itself; its data folder is of no use any more\n",
-		"cluster remove n4 --compromised --force": "Removed     n4\nIts tokens  are revoked\nNext        its process ends by itself; its data folder is of no use any more\n",
-		"cluster rotate-keys":                     "Asked for  a new token key at every node\nWatch      deputy cluster status shows the key that each node signs with\n",
-		"cluster rotate-keys n4":                  "Asked for  a new token key at n4\nWatch      deputy cluster status shows the key that each node signs with\n",
+		"cluster remove n4":                       "Removed     n4\nIts tokens  remain valid until they expire\nNext        its process exits automatically; its data folder cannot be used again\n",
+		"cluster remove n4 --compromised --force": "Removed     n4\nIts tokens  are revoked\nNext        its process exits automatically; its data folder cannot be used again\n",
+		"cluster rotate-keys":                     "Requested  a new token key at every node\nWatch      deputy cluster status shows the key that each node signs with\n",
+		"cluster rotate-keys n4":                  "Requested  a new token key at n4\nWatch      deputy cluster status shows the key that each node signs with\n",
 		"cluster rotate-gossip-key":               "Rotating  the gossip key; each step waits for every node\n",
 		"cluster open --yes":                      "Minting  open\n",
 		"cluster settings set --lease 1500ms":     "Cluster         cls_1\nIssuer          https://a\nAlso at         https://b\nLease           1.5s\nOffline tokens  at most 2m\nToken keys      rotated every 720h\nPolicies        not protected: provisioners can weaken them (deputy cluster settings set --protect-policies)\n",
@@ -124,17 +124,17 @@ func TestOpeningWantsToBeMeant(t *testing.T) {
 	n := newFakeNode(t, nil)
 	got := deputy(t, "", "cluster", "open")
 	require.Equal(t, exitUsage, got.code)
-	require.Contains(t, got.err, "give --yes once what was stopped since has been replayed")
+	require.Contains(t, got.err, "replay or review the lost revocations, then add --yes")
 	require.Empty(t, n.calls)
 }
 
 func TestRecoveryWantsToBeMeant(t *testing.T) {
 	alone(t)
 	for args, want := range map[string]string{
-		"--config x --recover-quorum":                "then say --yes as well",
-		"--config x --recover-quorum --yes --join t": "--recover-quorum goes with --config alone",
-		"--dev --recover-quorum --yes":               "--recover-quorum goes with --config alone",
-		"--config x --yes":                           "--yes is for --recover-quorum",
+		"--config x --recover-quorum":                "then add --yes",
+		"--config x --recover-quorum --yes --join t": "use it with --config and without --join",
+		"--dev --recover-quorum --yes":               "use it with --config and without --join",
+		"--config x --yes":                           "--yes requires --recover-quorum",
 	} {
 		got := deputy(t, "", append([]string{"server"}, strings.Fields(args)...)...)
 		require.Equal(t, exitUsage, got.code, args)

@@ -23,6 +23,6 @@ func TestIssuerThatMayLendForItsUsersSaysSo(t *testing.T) {
 		"GET /api/v1/trusted-issuers/iss_1": answer(`{"id":"iss_1","identity_grants":true}`),
 		"GET /api/v1/trusted-issuers/iss_2": answer(`{"id":"iss_2"}`),
 	})
-	require.Contains(t, deputy(t, "", "trusted-issuer", "get", "iss_1").out, "without a delegation of the user's own")
+	require.Contains(t, deputy(t, "", "trusted-issuer", "get", "iss_1").out, "without a delegation from the user")
 	require.NotContains(t, deputy(t, "", "trusted-issuer", "get", "iss_2").out, "Grants")
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,13 +23,12 @@ import (
 
 // Bounds of the demonstration.
 const (
-	demoNodes      = 3
-	readyTimeout   = 60 * time.Second // seconds on an idle machine; this is for a busy one
-	readyPoll      = 20 * time.Millisecond
-	votePoll       = 500 * time.Millisecond
-	childTimeout   = stopTimeout + 5*time.Second // a node's own bound, and a little
-	maxBasePort    = 65535 - 33
-	joinTokenLasts = 5 * time.Minute
+	demoNodes        = 3
+	readyTimeout     = 60 * time.Second // seconds on an idle machine; this is for a busy one
+	pollInterval     = 50 * time.Millisecond
+	childTimeout     = stopTimeout + 5*time.Second // a node's own bound, and a little
+	maxBasePort      = 65535 - 33
+	joinTokenSeconds = 5 * 60
 )
 
 func (a *app) demoCommand() *cobra.Command {
@@ -36,14 +36,13 @@ func (a *app) demoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run three nodes on this machine and walk through an example",
-		Long: `Run a cluster of three nodes, each a process with a data folder of its own, and walk through an example:
-agents are made, a session is minted at one node, introspected at the second, revoked at the third and dead at
-all of them; another ends with its agent by the kill switch. Then the nodes stay up until Ctrl-C. Another run finds
-the same data.
+		Long: `Run a cluster of three nodes, each a process with its own data folder, and walk through an example. The example
+mints a session at one node, introspects it at the second and revokes it at the third. Then it kills an agent. It prints
+its commands so that you can copy them. The nodes run until Ctrl-C, and the next run uses the same data.
 
-With --base-port 8400 the nodes listen at 127.0.0.1, ports 8401-8403 (public), 8411-8413 (cluster),
-8421-8423 (metrics and health) and 8431-8433 (gossip). Each writes its log to DIR/nX/log. DIR/env holds the
-addresses and an admin's token for other terminals.`,
+With --base-port 8400, the nodes listen on 127.0.0.1, ports 8401-8403 (public), 8411-8413 (cluster),
+8421-8423 (metrics and health) and 8431-8433 (gossip). Each node logs to DIR/nX/log. DIR/env contains the
+addresses and an admin token for other terminals.`,
 		Example: "  deputy demo --dir .deputy",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -54,12 +53,12 @@ addresses and an admin's token for other terminals.`,
 			return d.run(cmd.Context())
 		},
 	}
-	cmd.Flags().StringVar(&d.dir, "dir", ".deputy", "where the nodes keep their data")
-	cmd.Flags().IntVar(&d.basePort, "base-port", 8400, "the ports are counted from here")
+	cmd.Flags().StringVar(&d.dir, "dir", ".deputy", "folder for the data of the nodes")
+	cmd.Flags().IntVar(&d.basePort, "base-port", 8400, "base of the port numbers")
 	return cmd
 }
 
-// demo is a cluster of child processes and the example told with it.
+// demo runs a cluster of child processes.
 type demo struct {
 	*app
 	dir      string
@@ -67,8 +66,6 @@ type demo struct {
 
 	nodes  []*demoNode
 	cancel context.CancelCauseFunc
-	token  string // the admin's
-	killed string // what came of the example's kill switch
 }
 
 func (d *demo) run(ctx context.Context) (err error) {
@@ -89,53 +86,49 @@ func (d *demo) run(ctx context.Context) (err error) {
 	ctx, d.cancel = context.WithCancelCause(ctx)
 	defer d.cancel(nil)
 	go parentInterrupted(ctx, func() { d.cancel(context.Canceled) })
-	defer func() { err = errors.Join(err, d.stop()) }()
+	defer func() { err = errors.Join(err, d.stopNodes()) }()
 
-	began := time.Now()
-	err = d.bringUp(ctx)
-	if err == nil {
-		fmt.Fprintf(d.out, "%d nodes are up after %s\n\n", demoNodes, elapsed(began))
-		err = d.tell(ctx)
-	}
-	if died := nodeDeath(ctx); died != nil {
-		return died
+	err = d.serve(ctx)
+	if cause := context.Cause(ctx); errors.As(cause, new(*nodeDiedError)) {
+		return cause
 	}
 	if ctx.Err() != nil {
-		return nil // asked to stop before all was shown
+		return nil // an interrupt is the normal end
 	}
-	if err != nil {
+	return err
+}
+
+// serve starts the nodes, runs the example and waits until ctx ends.
+func (d *demo) serve(ctx context.Context) error {
+	began := time.Now()
+	if err := d.startNodes(ctx); err != nil {
 		return err
 	}
-	d.whatNext()
-	d.tellWhenAllVote(ctx)
+	fmt.Fprintf(d.out, "%d nodes are up after %s\n\n", demoNodes, rounded(time.Since(began)))
+	if err := d.runExample(ctx); err != nil {
+		return err
+	}
+	// A new node becomes a voter only after it has been stable for a while.
+	first := d.nodes[0]
+	err := first.await(ctx, func() bool {
+		members, err := first.client.Members(ctx)
+		return err == nil && statusOf(&wire.Settings{}, members.Items, nil).Voters == demoNodes
+	})
+	if err == nil {
+		fmt.Fprintf(d.out, "\nAll %d nodes are voters now: the cluster survives the loss of any one.\n", demoNodes)
+	}
 	<-ctx.Done()
-	if died := nodeDeath(ctx); died != nil {
-		return died
-	}
 	return nil
 }
 
-// nodeDeath returns the node's end that ended ctx, if that is what did.
-func nodeDeath(ctx context.Context) error {
-	var died *nodeDiedError
-	if errors.As(context.Cause(ctx), &died) {
-		return died
-	}
-	return nil
-}
-
-// prepare writes the nodes' configurations, once it is sure that their ports are free.
+// prepare checks that all ports are free, and then writes the configurations.
 func (d *demo) prepare() error {
 	for i := 1; i <= demoNodes; i++ {
-		d.nodes = append(d.nodes, newDemoNode(d.dir, i, d.basePort))
-	}
-	if err := os.MkdirAll(d.dir, 0o700); err != nil {
-		return err
-	}
-	for _, n := range d.nodes {
-		if err := n.portsFree(); err != nil {
-			return d.explainPort(err)
+		n := newDemoNode(d.dir, i, d.basePort)
+		if port, err := n.checkPorts(); err != nil {
+			return identity.Errorf(identity.CodeConflict, "%v", err).WithHint("%s", d.portHint(port))
 		}
+		d.nodes = append(d.nodes, n)
 	}
 	for _, n := range d.nodes {
 		if err := n.configure(d.nodes); err != nil {
@@ -145,196 +138,114 @@ func (d *demo) prepare() error {
 	return nil
 }
 
-// explainPort adds what to do about a port that is taken.
-func (d *demo) explainPort(err error) error {
-	var taken *portTakenError
-	if !errors.As(err, &taken) {
-		return err
+// portHint suggests what to do about an unavailable port.
+func (d *demo) portHint(port int) string {
+	text, _ := os.ReadFile(filepath.Join(d.dir, "pid")) // without the file, no demo is running
+	if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && pid > 1 && syscall.Kill(pid, 0) == nil {
+		return fmt.Sprintf("a demo of %s is already running as process %d: use it (. %s), or stop it with kill -INT %[2]d",
+			d.dir, pid, filepath.Join(d.dir, "env"))
 	}
-	known := identity.Errorf(identity.CodeConflict, "%v", taken)
-	if pid := d.runningPID(); pid > 0 {
-		return known.WithHint("a demo of %s is running already as process %d: use it (. %s), or end it with kill -INT %d",
-			d.dir, pid, filepath.Join(d.dir, "env"), pid)
-	}
-	return known.WithHint("see who has it with `ss -lntup 'sport = :%d'` and stop that, or take other ports with --base-port %d",
-		taken.port, d.basePort+1000)
+	return fmt.Sprintf("find the process with `ss -lntup 'sport = :%d'` and stop it, or use --base-port %d", port, d.basePort+1000)
 }
 
-func (d *demo) runningPID() int {
-	text, err := os.ReadFile(filepath.Join(d.dir, "pid"))
-	if err != nil {
-		return 0
-	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil || pid <= 1 {
-		return 0
-	}
-	process, err := os.FindProcess(pid)
-	if err != nil || process.Signal(syscall.Signal(0)) != nil {
-		return 0
-	}
-	return pid
-}
-
-// bringUp starts the nodes: the first run bootstraps n1 and has the others join it, a later one starts all.
-func (d *demo) bringUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, readyTimeout, fmt.Errorf("the nodes were not ready within %s; see %s", readyTimeout, filepath.Join(d.dir, "n*", "log")))
-	defer cancel()
-	first, others := d.nodes[0], d.nodes[1:]
+// startNodes starts all nodes and waits until they serve. In the first run, n1 creates the cluster and the others join it.
+func (d *demo) startNodes(ctx context.Context) error {
+	first := d.nodes[0]
 	fmt.Fprintf(d.out, "starting %d nodes with their data in %s\n", demoNodes, d.dir)
 	for _, n := range d.nodes {
-		// A node with data may be needed for a quorum, so it starts along with n1. One that died before it had
-		// joined is given another token below.
-		if n == first || n.hasData() {
-			if err := n.start(d, n == first || n.joined()); err != nil {
+		// The quorum may need any node that has data. A node that never finished joining may exit here; it gets a new token below.
+		if n == first || n.has("data") {
+			if err := n.start(d, n == first || n.has("joined")); err != nil {
 				return err
 			}
 		}
 	}
-	if err := first.ready(ctx); err != nil {
+	if err := first.awaitStarted(ctx); err != nil {
 		return err
 	}
-	if err := d.readToken(); err != nil {
+	if err := d.connect(); err != nil {
 		return err
 	}
-	c, err := d.client(first)
-	if err != nil {
-		return err
-	}
-	for _, n := range others {
-		if n.joined() || (n.running() && n.ready(ctx) == nil) {
+	for _, n := range d.nodes[1:] {
+		if n.has("joined") || (n.running() && n.awaitStarted(ctx) == nil) {
 			continue
 		}
-		token, err := c.CreateJoinToken(ctx, wire.JoinTokenRequest{Duration: seconds(joinTokenLasts)})
-		if err != nil {
-			return fmt.Errorf("asking n1 for a join token for %s: %w", n.id, err)
+		if n.running() {
+			return fmt.Errorf("node %s did not join; see %s", n.id, n.path("log"))
 		}
-		if err := privatefile.Replace(n.joinTokenPath(), []byte(token.Token+"\n")); err != nil {
+		token, err := first.client.CreateJoinToken(ctx, wire.JoinTokenRequest{Duration: joinTokenSeconds})
+		if err != nil {
+			return fmt.Errorf("creating a join token for %s: %w", n.id, err)
+		}
+		if err := privatefile.Replace(n.path("join-token"), []byte(token.Token+"\n")); err != nil {
 			return err
 		}
 		if err := n.start(d, true); err != nil {
 			return err
 		}
 	}
-	for _, n := range others {
-		if err := n.ready(ctx); err != nil {
-			return err
-		}
-		if err := n.markJoined(); err != nil {
+	for _, n := range d.nodes {
+		if err := d.awaitServing(ctx, n); err != nil {
 			return err
 		}
 	}
-	if err := d.undrain(ctx, c); err != nil {
-		return err
-	}
-	return d.writeEnv()
+	return nil
 }
 
-// undrain has nodes serve again that somebody has left draining in an earlier run: the example needs them all.
-func (d *demo) undrain(ctx context.Context, c *client.Client) error {
-	for _, n := range d.nodes {
-		if !n.probe(ctx).drains() {
-			continue
-		}
-		if _, err := c.DrainMember(ctx, n.id, false); err != nil {
+// awaitServing waits until the node has joined and serves. It ends a drain from an earlier run: the example needs every node.
+func (d *demo) awaitServing(ctx context.Context, n *demoNode) error {
+	if err := n.awaitStarted(ctx); err != nil {
+		return err
+	}
+	if err := errors.Join(os.WriteFile(n.path("joined"), nil, 0o600), os.RemoveAll(n.path("join-token"))); err != nil {
+		return err
+	}
+	if n.probe().Reason == reasonDraining {
+		if _, err := d.nodes[0].client.DrainMember(ctx, n.id, false); err != nil {
 			return fmt.Errorf("ending the drain of %s: %w", n.id, err)
-		}
-		if err := n.until(ctx, func(r readiness) bool { return r.Ready }); err != nil {
-			return err
 		}
 		fmt.Fprintf(d.out, "%s was left draining; it serves again\n", n.id)
 	}
-	return nil
+	return n.await(ctx, func() bool { return n.probe().Ready })
 }
 
-// tellWhenAllVote says when the cluster can do without any one of its nodes: a node that has joined is given a
-// vote only once it was seen to be stable for a while.
-func (d *demo) tellWhenAllVote(ctx context.Context) {
-	c, err := d.client(d.nodes[0])
+// connect reads the admin token that n1 wrote, creates a client per node, and writes DIR/env for other terminals.
+func (d *demo) connect() error {
+	text, err := os.ReadFile(d.nodes[0].path("root-token"))
 	if err != nil {
-		return
+		return identity.Errorf(identity.CodeUnauthenticated, "reading the admin token: %w", err).
+			WithHint("remove %s and run the demo again to create a new cluster", d.dir)
 	}
-	deadline := time.After(readyTimeout)
-	ticker := time.NewTicker(votePoll)
-	defer ticker.Stop()
-	for {
-		if members, err := c.Members(ctx); err == nil && statusOf(&wire.Settings{}, members.Items, nil).Voters == demoNodes {
-			fmt.Fprintf(d.out, "\nAll %d nodes have a vote now: the cluster goes on without any one of them.\n", demoNodes)
-			return
+	token := strings.TrimSpace(string(text))
+	var addresses []string
+	for _, n := range d.nodes {
+		addresses = append(addresses, n.url())
+		if n.client, err = client.New(client.Options{Addresses: []string{n.url()}, Token: token, UserAgent: "deputy-demo/" + version()}); err != nil {
+			return err
 		}
-		select {
-		case <-ticker.C:
-		case <-deadline:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// readToken reads the admin's token, which n1 wrote when it made the cluster.
-func (d *demo) readToken() error {
-	text, err := os.ReadFile(d.nodes[0].rootTokenPath())
-	if err != nil {
-		return identity.Errorf(identity.CodeUnauthenticated, "the admin's token is gone: %w", err).
-			WithHint("remove %s and run again: the demo starts anew", d.dir)
-	}
-	d.token = strings.TrimSpace(string(text))
-	return nil
-}
-
-// writeEnv leaves for other terminals what they need to speak to the cluster.
-func (d *demo) writeEnv() error {
-	addresses := make([]string, len(d.nodes))
-	for i, n := range d.nodes {
-		addresses[i] = n.url()
 	}
 	return privatefile.Replace(filepath.Join(d.dir, "env"),
-		fmt.Appendf(nil, "export %s=%s\nexport %s=%s\n", envAddress, strings.Join(addresses, ","), envToken, d.token))
+		fmt.Appendf(nil, "export %s=%s\nexport %s=%s\n", envAddress, strings.Join(addresses, ","), envToken, token))
 }
 
-// client speaks to one node only, and to no other where that one fails.
-func (d *demo) client(n *demoNode) (*client.Client, error) {
-	return client.New(client.Options{Addresses: []string{n.url()}, Token: d.token, UserAgent: "deputy-demo/" + version()})
-}
-
-// stop ends all nodes, each in order as an operator would, and waits for them.
-func (d *demo) stop() error {
-	var running []*demoNode
-	for _, n := range d.nodes {
-		if n.running() {
-			running = append(running, n)
-		}
-	}
+// stopNodes stops all running nodes gracefully and waits for them.
+func (d *demo) stopNodes() (err error) {
+	running := slices.DeleteFunc(slices.Clone(d.nodes), func(n *demoNode) bool { return !n.running() })
 	if len(running) == 0 {
 		return nil
 	}
 	began := time.Now()
 	fmt.Fprint(d.out, "\nstopping ")
-	var failures []error
 	for _, n := range running {
-		n.end()
+		n.terminate()
 		fmt.Fprintf(d.out, "%s ", n.id)
 	}
-	deadline := time.After(childTimeout)
 	for _, n := range running {
-		if err := n.wait(deadline); err != nil {
-			failures = append(failures, err)
+		<-n.exited.Done()
+		if state := n.command.ProcessState; !state.Success() {
+			err = errors.Join(err, fmt.Errorf("node %s did not stop cleanly (%s); see %s", n.id, state, n.path("log")))
 		}
 	}
-	fmt.Fprintf(d.out, "- done after %s\n", elapsed(began))
-	return errors.Join(failures...)
-}
-
-func elapsed(since time.Time) string { return rounded(time.Since(since)) }
-
-// rounded leaves three digits that mean something.
-func rounded(d time.Duration) string {
-	switch {
-	case d < time.Millisecond:
-		return d.Round(time.Microsecond).String()
-	case d < time.Second:
-		return d.Round(100 * time.Microsecond).String()
-	}
-	return d.Round(10 * time.Millisecond).String()
+	fmt.Fprintf(d.out, "- done after %s\n", rounded(time.Since(began)))
+	return err
 }

@@ -4,184 +4,146 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/deputy-id/deputy/client"
 )
 
-// demoNode is one node of the demonstration: a process with its own folder and ports.
+// demoNode is one node of the demo: a process with its own folder and ports.
 type demoNode struct {
 	id     string
-	number int
 	dir    string
-	base   int
+	port   int            // the public port
+	client *client.Client // calls only this node
 
-	command *exec.Cmd
-	exited  chan struct{} // closed once the process is gone
-	err     error         // how it went; read after exited is closed
-	ending  chan struct{} // closed once it was asked to end, so that its end is no surprise
+	command   *exec.Cmd
+	terminate func()          // sends SIGTERM, and SIGKILL after childTimeout
+	exited    context.Context // ends when the process has exited
 }
+
+// Offsets of a node's ports from its public port.
+const (
+	publicOffset  = 0
+	clusterOffset = 10
+	opsOffset     = 20
+	gossipOffset  = 30
+)
 
 func newDemoNode(dir string, number, basePort int) *demoNode {
 	id := "n" + strconv.Itoa(number)
-	return &demoNode{id: id, number: number, dir: filepath.Join(dir, id), base: basePort}
+	return &demoNode{id: id, dir: filepath.Join(dir, id), port: basePort + number}
 }
 
-// Ports are counted from the base: public +1…, cluster +11…, ops +21…, gossip +31….
-func (n *demoNode) public() string  { return n.address(0) }
-func (n *demoNode) cluster() string { return n.address(10) }
-func (n *demoNode) ops() string     { return n.address(20) }
-func (n *demoNode) gossip() string  { return n.address(30) }
-func (n *demoNode) url() string     { return "http://" + n.public() }
+func (n *demoNode) address(offset int) string { return "127.0.0.1:" + strconv.Itoa(n.port+offset) }
+func (n *demoNode) url() string               { return "http://" + n.address(publicOffset) }
+func (n *demoNode) path(name string) string   { return filepath.Join(n.dir, name) }
+func (n *demoNode) running() bool             { return n.exited != nil && n.exited.Err() == nil }
 
-func (n *demoNode) address(offset int) string {
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(n.base+offset+n.number))
+// has reports whether the node's folder contains the named entry.
+func (n *demoNode) has(name string) bool {
+	_, err := os.Stat(n.path(name))
+	return err == nil
 }
 
-func (n *demoNode) path(name string) string { return filepath.Join(n.dir, name) }
-func (n *demoNode) configPath() string      { return n.path("deputy.yaml") }
-func (n *demoNode) logPath() string         { return n.path("log") }
-func (n *demoNode) dataPath() string        { return n.path("data") }
-func (n *demoNode) joinTokenPath() string   { return n.path("join-token") }
-func (n *demoNode) rootTokenPath() string   { return n.path("root-token") }
-func (n *demoNode) joinedPath() string      { return n.path("joined") }
-
-// portTakenError says which port can't be had, and what it was meant for.
-type portTakenError struct {
-	port    int
-	purpose string
-	node    string
-}
-
-func (e *portTakenError) Error() string {
-	return fmt.Sprintf("port %d, %s of %s, is taken by another process", e.port, e.purpose, e.node)
-}
-
-func (n *demoNode) portsFree() error {
-	for _, listener := range []struct{ purpose, address string }{
-		{"the public port", n.public()}, {"the cluster port", n.cluster()}, {"the ops port", n.ops()}, {"the gossip port", n.gossip()},
-	} {
-		l, err := net.Listen("tcp", listener.address)
-		if err == nil {
-			err = l.Close()
-		}
-		if err == nil && listener.address == n.gossip() { // gossip is UDP as well
-			var p net.PacketConn
-			if p, err = net.ListenPacket("udp", listener.address); err == nil {
-				err = p.Close()
-			}
-		}
-		if errors.Is(err, syscall.EADDRINUSE) {
-			_, port, _ := net.SplitHostPort(listener.address)
-			number, _ := strconv.Atoi(port)
-			return &portTakenError{port: number, purpose: listener.purpose, node: n.id}
+// checkPorts returns the first port that the node could not listen on, and the reason.
+func (n *demoNode) checkPorts() (port int, err error) {
+	purposes := map[int]string{publicOffset: "public", clusterOffset: "cluster", opsOffset: "ops", gossipOffset: "gossip"}
+	for _, offset := range slices.Sorted(maps.Keys(purposes)) {
+		var l io.Closer
+		if l, err = net.Listen("tcp", n.address(offset)); err == nil && offset == gossipOffset { // gossip also uses UDP
+			l.Close()
+			l, err = net.ListenPacket("udp", n.address(offset))
 		}
 		if err != nil {
-			return fmt.Errorf("%s of %s: %w", listener.purpose, n.id, err)
+			return n.port + offset, fmt.Errorf("port %d, the %s port of %s, is unavailable: %w", n.port+offset, purposes[offset], n.id, err)
 		}
+		l.Close()
 	}
-	return nil
+	return 0, nil
 }
 
-// configure writes the node's configuration, the same that an operator would write.
+// configure writes the node's configuration file, as an operator would.
 func (n *demoNode) configure(all []*demoNode) error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return err
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "# Written by `deputy demo` at every run.\nnode_id: %s\ndata_dir: %q\n", n.id, n.dataPath())
-	if n.number == 1 {
-		fmt.Fprintf(&b, "bootstrap: true\nroot_token_file: %q\n", n.rootTokenPath())
-		fmt.Fprintf(&b, "issuer: %s\nexternal_urls:\n", all[0].url())
+	var b bytes.Buffer
+	fmt.Fprintf(&b, "# Written by `deputy demo` at every run.\nnode_id: %s\ndata_dir: %q\n", n.id, n.path("data"))
+	if n == all[0] {
+		fmt.Fprintf(&b, "bootstrap: true\nroot_token_file: %q\n", n.path("root-token"))
+		fmt.Fprintf(&b, "issuer: %s\nexternal_urls:\n", n.url())
 		for _, other := range all[1:] {
 			fmt.Fprintf(&b, "  - %s\n", other.url())
 		}
 	} else {
-		fmt.Fprintf(&b, "join_token_file: %q\n", n.joinTokenPath())
+		fmt.Fprintf(&b, "join_token_file: %q\n", n.path("join-token"))
 	}
 	fmt.Fprintf(&b, "public:\n  listen: %s\n  url: %s\ncluster:\n  listen: %s\ngossip:\n  listen: %s\nops:\n  listen: %s\n",
-		n.public(), n.url(), n.cluster(), n.gossip(), n.ops())
-	return os.WriteFile(n.configPath(), []byte(b.String()), 0o600)
+		n.address(publicOffset), n.url(), n.address(clusterOffset), n.address(gossipOffset), n.address(opsOffset))
+	return os.WriteFile(n.path("deputy.yaml"), b.Bytes(), 0o600)
 }
 
-func (n *demoNode) hasData() bool {
-	entries, err := os.ReadDir(n.dataPath())
-	return err == nil && len(entries) > 0
-}
-
-// joined reports whether an earlier run saw the node become a member.
-func (n *demoNode) joined() bool {
-	_, err := os.Stat(n.joinedPath())
-	return err == nil
-}
-
-func (n *demoNode) markJoined() error {
-	if err := os.WriteFile(n.joinedPath(), nil, 0o600); err != nil {
-		return err
-	}
-	if err := os.Remove(n.joinTokenPath()); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
-// maxLog is how long a log may be when a run begins; a longer one is put aside, in the place of the one before.
+// maxLog is the size above which start rotates a log. It keeps one old log.
 const maxLog = 16 << 20
 
-// start runs the node as a process of its own. With essential its end, unless asked for, ends the demo.
+// start runs the node as a child process. If an essential node exits unexpectedly, the demo ends.
 func (n *demoNode) start(d *demo, essential bool) error {
-	if info, err := os.Stat(n.logPath()); err == nil && info.Size() > maxLog {
-		if err := os.Rename(n.logPath(), n.logPath()+".old"); err != nil {
+	logPath := n.path("log")
+	if info, err := os.Stat(logPath); err == nil && info.Size() > maxLog {
+		if err := os.Rename(logPath, logPath+".old"); err != nil {
 			return err
 		}
 	}
-	log, err := os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	defer log.Close() // the child has its own
+	defer log.Close() // the child has its own descriptor
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	command := exec.Command(self, "server", "--config", n.configPath())
+	var wanted context.Context
+	wanted, n.terminate = context.WithCancel(context.Background())
+	command := exec.CommandContext(wanted, self, "server", "--config", n.path("deputy.yaml"))
 	command.Stdout, command.Stderr = log, log
 	command.SysProcAttr = childAttributes()
+	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) }
+	command.WaitDelay = childTimeout
 	if err := command.Start(); err != nil {
 		return fmt.Errorf("starting %s: %w", n.id, err)
 	}
-	exited, ending := make(chan struct{}), make(chan struct{})
-	n.command, n.exited, n.ending = command, exited, ending
+	exited, markExited := context.WithCancel(context.Background())
+	n.command, n.exited = command, exited
 	go func() {
-		n.err = command.Wait()
-		close(exited)
-		select {
-		case <-ending:
-		default:
-			if essential {
-				d.cancel(&nodeDiedError{node: n.id, how: command.ProcessState.String(), log: n.logPath(), tail: tail(n.logPath())})
-			}
+		_ = command.Wait() // ProcessState has the result
+		markExited()
+		if essential && wanted.Err() == nil {
+			d.cancel(&nodeDiedError{node: n.id, how: command.ProcessState.String(), log: logPath, tail: tail(logPath)})
 		}
 	}()
 	return nil
 }
 
-// nodeDiedError says that a node ended by itself, and shows its last words.
+// nodeDiedError reports that a node exited unexpectedly. It includes the end of the node's log.
 type nodeDiedError struct {
 	node, how, log, tail string
 }
 
 func (e *nodeDiedError) Error() string {
-	return fmt.Sprintf("node %s ended by itself (%s); the other nodes were stopped", e.node, e.how)
+	return fmt.Sprintf("node %s exited unexpectedly (%s); the other nodes were stopped", e.node, e.how)
 }
 
 const (
@@ -189,108 +151,64 @@ const (
 	tailLines = 15
 )
 
-// tail is the end of a log.
+// tail returns the last lines of a log, or the error that prevented reading them.
 func tail(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return err.Error()
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err == nil && info.Size() > tailBytes {
-		if _, err := f.Seek(-tailBytes, io.SeekEnd); err != nil {
-			return err.Error()
-		}
-	}
+	_, _ = f.Seek(-tailBytes, io.SeekEnd) // fails for a shorter file, which is then read from its start
 	text, err := io.ReadAll(io.LimitReader(f, tailBytes))
 	if err != nil {
 		return err.Error()
 	}
-	lines := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
-	lines = lines[max(0, len(lines)-tailLines):]
-	return string(bytes.Join(lines, []byte("\n")))
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	return strings.Join(lines[max(0, len(lines)-tailLines):], "\n")
 }
 
-func (n *demoNode) running() bool {
-	if n.command == nil {
-		return false
-	}
-	select {
-	case <-n.exited:
-		return false
-	default:
-		return true
-	}
-}
-
-// readiness is what a node says of itself.
+// readiness is the response of /readyz.
 type readiness struct {
 	Ready  bool   `json:"ready"`
 	Reason string `json:"reason"`
 }
 
-// drains reports whether the node lacks nothing but an end to its draining.
-func (r readiness) drains() bool { return r.Reason == "draining" }
+const reasonDraining = "draining"
 
-// ready returns once the node says that it serves, or would if it were not draining.
-func (n *demoNode) ready(ctx context.Context) error {
-	return n.until(ctx, func(r readiness) bool { return r.Ready || r.drains() })
+// awaitStarted waits until the node is ready, or would be if it were not draining.
+func (n *demoNode) awaitStarted(ctx context.Context) error {
+	return n.await(ctx, func() bool {
+		r := n.probe()
+		return r.Ready || r.Reason == reasonDraining
+	})
 }
 
-// until returns once the node says what is enough.
-func (n *demoNode) until(ctx context.Context, enough func(readiness) bool) error {
-	ticker := time.NewTicker(readyPoll)
-	defer ticker.Stop()
-	for {
-		if enough(n.probe(ctx)) {
-			return nil
-		}
+// await polls a condition until it holds, the node exits, or readyTimeout passes.
+func (n *demoNode) await(ctx context.Context, condition func() bool) error {
+	deadline := time.After(readyTimeout)
+	for !condition() {
 		select {
-		case <-ticker.C:
-		case <-n.exited:
-			return fmt.Errorf("node %s ended before it was ready; see %s", n.id, n.logPath())
+		case <-time.After(pollInterval):
+		case <-deadline:
+			return fmt.Errorf("node %s was not ready within %s; see %s", n.id, readyTimeout, n.path("log"))
+		case <-n.exited.Done():
+			return fmt.Errorf("node %s exited before it was ready; see %s", n.id, n.path("log"))
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+	return nil
 }
 
-// probe asks the node how it is; a node that does not answer is not ready.
-func (n *demoNode) probe(ctx context.Context) (r readiness) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.ops()+"/readyz", nil)
-	if err != nil {
-		return readiness{}
-	}
-	response, err := http.DefaultClient.Do(request)
+// probe reads /readyz. A node without a readable response is not ready.
+func (n *demoNode) probe() (r readiness) {
+	response, err := (&http.Client{Timeout: 2 * time.Second}).Get("http://" + n.address(opsOffset) + "/readyz")
 	if err != nil {
 		return readiness{}
 	}
 	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, 1<<16)) // to its end, so that the connection can be used again
-	if err != nil || json.Unmarshal(text, &r) != nil {
+	if json.NewDecoder(io.LimitReader(response.Body, 1<<16)).Decode(&r) != nil {
 		return readiness{}
 	}
 	return r
-}
-
-// end asks the node to stop in order.
-func (n *demoNode) end() {
-	close(n.ending)
-	_ = n.command.Process.Signal(syscall.SIGTERM) // an error means that it is gone, which wait sees
-}
-
-// wait waits for a node that was asked to end, and makes it end at the deadline.
-func (n *demoNode) wait(deadline <-chan time.Time) error {
-	select {
-	case <-n.exited:
-	case <-deadline:
-		_ = n.command.Process.Kill()
-		<-n.exited
-		return fmt.Errorf("node %s did not stop within %s and was killed; see %s", n.id, childTimeout, n.logPath())
-	}
-	if n.err != nil {
-		return fmt.Errorf("node %s did not stop in order: %w; see %s", n.id, n.err, n.logPath())
-	}
-	return nil
 }

@@ -1,14 +1,16 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
@@ -16,331 +18,231 @@ import (
 	"github.com/deputy-id/deputy/internal/privatefile"
 )
 
-// What the example sends, as anybody may send it with curl.
-const (
-	triageAgent = `{
-  "profile": {
-    "name": "support-triage-agent",
-    "description": "Classifies Zendesk tickets and assigns to queues",
-    "owner_group": "ai-engineering",
-    "agent_type": "autonomous"
-  },
-  "default_scopes": ["zendesk.tickets.read", "zendesk.tickets.assign"],
-  "max_session_duration_seconds": 3600
-}`
-	inboxAgent = `{
-  "profile": {
-    "name": "inbox-assistant",
-    "description": "Reviews an inbox and drafts replies",
-    "owner_group": "productivity",
-    "agent_type": "user-delegated"
-  },
-  "default_scopes": ["gmail.read", "gmail.draft"],
-  "max_session_duration_seconds": 14400
-}`
-	zendeskApplication = `{"name": "zendesk", "description": "Tickets of the support team", "audience": "https://company.zendesk.com",
-  "scopes": ["zendesk.tickets.read", "zendesk.tickets.assign"]}`
-	gmailApplication = `{"name": "gmail", "description": "Mailboxes of the company", "audience": "https://gmail.googleapis.com",
-  "scopes": ["gmail.read", "gmail.draft"]}`
-	triageSession = `{"agent_id": "support-triage-agent", "principal_user_id": null,
-  "requested_scopes": ["zendesk.tickets.read", "zendesk.tickets.assign"],
-  "trigger_reason": "scheduled run at 2026-04-17T08:00Z"}`
-	inboxSession = `{"agent_id": "inbox-assistant", "principal_user_id": "user@company.com",
-  "requested_scopes": ["gmail.read", "gmail.draft"],
-  "trigger_reason": "user clicked 'summarize inbox'", "max_duration_seconds": 14400}`
-)
-
-// story is the example, told at the three nodes of a demo.
+// story runs the demo's example as deputy commands and prints them, so the printed commands are known to work.
+// After the first failure, its methods do nothing.
 type story struct {
 	*demo
-	at      []*client.Client // one for each node, which asks no other
-	step    int
-	secrets map[string]client.Credentials // of the applications
+	ctx      context.Context
+	step     int
+	commands []string // run, but not printed yet
+	failure  error
 }
 
-func (d *demo) tell(ctx context.Context) error {
-	s := &story{demo: d}
-	for _, n := range d.nodes {
-		c, err := d.client(n)
-		if err != nil {
-			return err
+func (d *demo) runExample(ctx context.Context) error {
+	s := &story{demo: d, ctx: ctx}
+	for _, chapter := range []func(){s.setUp, s.revokeSession, s.killAgent} {
+		chapter()
+		if s.failure != nil {
+			return fmt.Errorf("the example failed after step %d: %w", s.step, s.failure)
 		}
-		s.at = append(s.at, c)
+		fmt.Fprintf(d.out, "\n%s\n", strings.Join(s.commands, ""))
+		s.commands = nil
 	}
-	if err := s.readSecrets(); err != nil {
-		return err
-	}
-	for _, chapter := range []func(context.Context) error{s.agents, s.applications, s.triage, s.inbox} {
-		if err := chapter(ctx); err != nil {
-			return fmt.Errorf("step %d of the example: %w", s.step, err)
-		}
-	}
-	return nil
-}
-
-func (s *story) say(format string, args ...any) {
-	s.step++
-	fmt.Fprintf(s.out, "%2d  %s\n", s.step, printable(fmt.Sprintf(format, args...)))
-}
-
-func (s *story) also(format string, args ...any) {
-	fmt.Fprintf(s.out, "    %s\n", printable(fmt.Sprintf(format, args...)))
-}
-
-// caughtUp has every node serve what was written at any of them.
-func (s *story) caughtUp() {
-	for _, c := range s.at {
-		for _, other := range s.at {
-			c.Observe(other.Index())
-		}
-	}
-}
-
-func (s *story) agents(ctx context.Context) error {
-	for _, agent := range []struct{ name, body string }{
-		{"support-triage-agent", triageAgent}, {"inbox-assistant", inboxAgent},
-	} {
-		_, err := s.at[0].CreateAgent(ctx, json.RawMessage(agent.body), false)
-		switch identity.CodeOf(err) {
-		case "":
-			s.say("agent %s is made at n1: POST /api/v1/agents", agent.name)
-		case identity.CodeAlreadyExists:
-			if err := s.found(ctx, agent.name); err != nil {
-				return err
-			}
-		default:
-			return err
-		}
-	}
-	s.caughtUp()
-	return nil
-}
-
-// found says that an agent is there from an earlier run, and lets it work where somebody has stopped it since.
-func (s *story) found(ctx context.Context, name string) error {
-	agent, err := s.at[0].Agent(ctx, name)
-	if err != nil {
-		return err
-	}
-	s.say("agent %s is there from an earlier run", name)
-	if agent.Status == identity.StatusActive {
-		return nil
-	}
-	s.also("it is %s, so it is activated again", agent.Status)
-	_, err = s.at[0].AgentLifecycle(ctx, name, client.Activate, "the demo needs it")
-	return err
-}
-
-func (s *story) applications(ctx context.Context) error {
-	for _, application := range []struct{ name, body, agent string }{
-		{"zendesk", zendeskApplication, "support-triage-agent"}, {"gmail", gmailApplication, "inbox-assistant"},
-	} {
-		made, err := s.at[1].CreateApplication(ctx, json.RawMessage(application.body), true)
-		switch identity.CodeOf(err) {
-		case "":
-			s.say("application %s, owner of those scopes, is made at n2 and %s assigned to it", application.name, application.agent)
-			if made.Credential != nil && made.Credential.Secret != "" {
-				s.secrets[application.name] = client.Credentials{ID: made.Credential.ClientID, Secret: made.Credential.Secret}
-			}
-		case identity.CodeAlreadyExists:
-			s.say("application %s is there from an earlier run", application.name)
-		default:
-			return err
-		}
-		if _, err := assign(ctx, s.at[1], application.agent, []string{application.name}, false); err != nil {
-			return fmt.Errorf("assigning %s to %s: %w", application.agent, application.name, err)
-		}
-		if err := s.ensureSecret(ctx, application.name); err != nil {
-			return fmt.Errorf("getting a credential for %s: %w", application.name, err)
-		}
-	}
-	s.caughtUp()
-	return s.writeSecrets()
-}
-
-func (s *story) secretsPath() string { return filepath.Join(s.dir, "applications.json") }
-
-// readSecrets finds the credentials of the applications that an earlier run has left.
-func (s *story) readSecrets() error {
-	s.secrets = map[string]client.Credentials{}
-	text, err := os.ReadFile(s.secretsPath())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if json.Unmarshal(text, &s.secrets) != nil || s.secrets == nil {
-		s.secrets = map[string]client.Credentials{} // damaged: others are made
-	}
-	return nil
-}
-
-func (s *story) writeSecrets() error {
-	text, err := json.MarshalIndent(s.secrets, "", "  ")
-	if err != nil {
-		return err
-	}
-	return privatefile.Replace(s.secretsPath(), append(text, '\n'))
-}
-
-// ensureSecret checks that the credential at hand still opens, and makes another where it doesn't.
-func (s *story) ensureSecret(ctx context.Context, name string) error {
-	c := s.at[1]
-	if known, ok := s.secrets[name]; ok {
-		_, err := c.Introspect(ctx, known, "is this credential good?")
-		var refused *client.Error
-		if !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
-			return err
-		}
-	}
-	made, err := c.CreateApplicationCredential(ctx, name, wire.CredentialRequest{})
-	if identity.CodeOf(err) == identity.CodeLimitReached {
-		// Earlier runs have left as many as there may be: the oldest makes room.
-		list, listErr := c.ApplicationCredentials(ctx, name)
-		if listErr != nil || len(list.Items) == 0 {
-			return errors.Join(err, listErr)
-		}
-		oldest := slices.MinFunc(list.Items, func(a, b wire.Credential) int { return int(a.CreatedAt - b.CreatedAt) })
-		if _, err := c.RevokeApplicationCredential(ctx, name, oldest.ID, "replaced by the demo"); err != nil {
-			return err
-		}
-		made, err = c.CreateApplicationCredential(ctx, name, wire.CredentialRequest{})
-	}
-	if err != nil {
-		return err
-	}
-	s.secrets[name] = client.Credentials{ID: made.ClientID, Secret: made.Secret}
-	return nil
-}
-
-// triage is the life of an autonomous session: minted at one node, good at the second, revoked at the third, and
-// once that is fenced dead at all.
-func (s *story) triage(ctx context.Context) error {
-	zendesk := s.secrets["zendesk"]
-	session, err := s.at[0].CreateSession(ctx, json.RawMessage(triageSession), nil)
-	if err != nil {
-		return err
-	}
-	s.say("session %s is minted at n1 for support-triage-agent (autonomous)", session.SessionID)
-	s.also("scope %q, for %s", session.Scope, secondsText(session.ExpiresIn))
-
-	answer, err := s.at[1].Introspect(ctx, zendesk, session.AccessToken)
-	if err != nil {
-		return err
-	}
-	if !answer.Active {
-		return fmt.Errorf("n2 says that the token is not active")
-	}
-	s.say("introspected at n2 by zendesk: active, sub=%s scope=%q", answer.Subject, answer.Scope)
-
-	revocation, err := s.at[2].Revoke(ctx, wire.RevocationRequest{SessionID: session.SessionID, Reason: "the demo shows how to stop a session"},
-		client.Fenced(defaultFenceWait))
-	if err != nil {
-		return err
-	}
-	if !revocation.Fenced {
-		return errNotFenced(&revocation.Stop)
-	}
-	s.say("revoked at n3: %s", fenceLine(&revocation.Stop))
-	return s.dead(ctx, zendesk, session.AccessToken)
-}
-
-// dead asks every node once: after a fence none may take the token for good.
-func (s *story) dead(ctx context.Context, application client.Credentials, token string) error {
-	for i, c := range s.at {
-		answer, err := c.Introspect(ctx, application, token)
-		if err != nil {
-			return err
-		}
-		if answer.Active {
-			return fmt.Errorf("%s takes a token for good that was fenced", s.nodes[i].id)
-		}
-	}
-	s.say("introspected at n1, n2 and n3: inactive")
-	return nil
-}
-
-// inbox is a session on behalf of a person: four hours, two scopes, and a delegation to take back. An admin's
-// request makes the delegation where there is none, also after an earlier one was withdrawn.
-func (s *story) inbox(ctx context.Context) error {
-	if err := s.principal(ctx, "user@company.com"); err != nil {
-		return err
-	}
-	session, err := s.at[0].CreateSession(ctx, json.RawMessage(inboxSession), nil)
-	if err != nil {
-		return err
-	}
-	s.say("session %s is minted at n1 for inbox-assistant on behalf of user@company.com", session.SessionID)
-	s.also("scope %q, for %s, resting on delegation %s", session.Scope, secondsText(session.ExpiresIn), session.DelegationID)
-	s.caughtUp()
-	answer, err := s.at[2].Introspect(ctx, s.secrets["gmail"], session.AccessToken)
-	if err != nil {
-		return err
-	}
-	if !answer.Active {
-		return fmt.Errorf("n3 says that the token is not active")
-	}
-	s.say("introspected at n3 by gmail: active, sub=%s act=%s scope=%q", answer.Subject, actors(answer.Actor), answer.Scope)
-	return s.kill(ctx, session.AccessToken)
-}
-
-// principal lets agents act for a person again whom somebody has stopped in an earlier run.
-func (s *story) principal(ctx context.Context, id string) error {
-	principal, err := s.at[0].Principal(ctx, id)
-	if identity.CodeOf(err) == identity.CodeNotFound {
-		return nil // the first session makes them
-	}
-	if err != nil || principal.Status == identity.StatusActive {
-		return err
-	}
-	if _, err := s.at[0].PatchPrincipal(ctx, id, wire.PrincipalUpdate{Status: identity.StatusActive}); err != nil {
-		return err
-	}
-	s.also("%s is %s from an earlier run, so they are activated again", id, principal.Status)
-	return nil
-}
-
-// kill is the kill switch, asked at a node that minted nothing. Then the agent may work again, under another
-// generation: what was killed stays dead.
-func (s *story) kill(ctx context.Context, token string) error {
-	const agent = "inbox-assistant"
-	kill, err := s.at[1].KillAgent(ctx, agent, wire.KillRequest{Reason: "the demo shows the kill switch"}, false, client.Fenced(defaultFenceWait))
-	if err != nil {
-		return err
-	}
-	if !kill.Fenced {
-		return errNotFenced(&kill.Stop)
-	}
-	s.killed = fenceLine(&kill.Stop)
-	s.say("agent %s is killed at n2: %s", agent, s.killed)
-	if err := s.dead(ctx, s.secrets["gmail"], token); err != nil {
-		return err
-	}
-	if _, err := s.at[1].AgentLifecycle(ctx, agent, client.Activate, "the demo is over"); err != nil {
-		return err
-	}
-	s.also("and %s is activated again: what was killed stays dead, new sessions may start", agent)
-	return nil
-}
-
-// whatNext prints the commands to go on with.
-func (d *demo) whatNext() {
-	self := os.Args[0]
-	fmt.Fprintf(d.out, `
-The cluster stays up. Go on from another terminal:
+	fmt.Fprintf(d.out, `The cluster stays up. Continue in another terminal, with the commands above or with these:
 
   . %[1]s
   %[2]s cluster status
   %[2]s agent list
   %[2]s session create --agent support-triage-agent
   %[2]s delegation list --principal user@company.com
-  %[2]s agent kill inbox-assistant --reason INC-42
-      # in the example above: %[7]s
   curl -X POST %[3]s/api/v1/sessions -H "Authorization: SSWS $%[4]s" \
     -H "Content-Type: application/json" -d '{"agent_id": "support-triage-agent"}'
 
 Logs are in %[5]s, metrics at http://%[6]s/metrics.
-Ctrl-C stops the nodes; their data stays, and another run finds it.
-`, filepath.Join(d.dir, "env"), self, d.nodes[0].url(), envToken, filepath.Join(d.dir, "n*", "log"), d.nodes[0].ops(), d.killed)
+Ctrl-C stops the nodes. The next run uses the same data.
+`, shellWord(filepath.Join(d.dir, "env")), shellWord(os.Args[0]), d.nodes[0].url(), envToken, filepath.Join(d.dir, "n*", "log"), d.nodes[0].address(opsOffset))
+	return nil
+}
+
+// setUp creates the agents and applications. It also undoes changes from an earlier run that would break the example.
+func (s *story) setUp() {
+	s.create(1, "agent support-triage-agent", "Classifies Zendesk tickets and assigns to queues",
+		"--owner-group ai-engineering --scope zendesk.tickets.read,zendesk.tickets.assign")
+	s.activate("agent", "support-triage-agent")
+	s.create(1, "agent inbox-assistant", "Reviews an inbox and drafts replies",
+		"--owner-group productivity --type user-delegated --scope gmail.read,gmail.draft --max-session 4h")
+	s.activate("agent", "inbox-assistant")
+	s.activate("principal", "user@company.com")
+	s.create(2, "application zendesk", "Tickets of the support team",
+		"--audience https://company.zendesk.com --scope zendesk.tickets.read,zendesk.tickets.assign")
+	s.create(2, "application gmail", "Mailboxes of the company", "--audience https://gmail.googleapis.com --scope gmail.read,gmail.draft")
+	s.run(2, nil, "agent assign support-triage-agent zendesk")
+	s.run(2, nil, "agent assign inbox-assistant gmail")
+	s.ensureSecret("zendesk")
+	s.ensureSecret("gmail")
+}
+
+// revokeSession mints an autonomous session at one node, checks it at the second and revokes it at the third.
+func (s *story) revokeSession() {
+	var session wire.Session
+	s.run(1, &session, "session create --agent support-triage-agent --scope zendesk.tickets.read,zendesk.tickets.assign --reason", "scheduled run")
+	s.save("zendesk.token", session.AccessToken)
+	s.printStep("session %s is minted at n1 for support-triage-agent (autonomous)", session.SessionID)
+	s.printLine("    scope %q, for %s", session.Scope, secondsText(session.ExpiresIn))
+	claims := s.introspect(2, "zendesk", true)
+	s.printStep("introspected at n2 by zendesk: active, sub=%s scope=%q", claims.Subject, claims.Scope)
+
+	var revocation wire.Revocation
+	s.run(3, &revocation, "session end "+session.SessionID+" --wait fenced --reason demo")
+	s.printStep("revoked at n3: %s", fenceLine(&revocation.Stop))
+	s.checkInactive("zendesk")
+}
+
+// killAgent starts a session for a user and kills its agent at another node. An admin's request creates the delegation.
+func (s *story) killAgent() {
+	var session wire.Session
+	s.run(1, &session, "session create --agent inbox-assistant --principal user@company.com --scope gmail.read,gmail.draft --duration 4h --reason",
+		"summarize the inbox")
+	s.save("gmail.token", session.AccessToken)
+	s.printStep("session %s is minted at n1 for inbox-assistant on behalf of user@company.com", session.SessionID)
+	s.printLine("    scope %q, for %s, under delegation %s", session.Scope, secondsText(session.ExpiresIn), session.DelegationID)
+	claims := s.introspect(3, "gmail", true)
+	s.printStep("introspected at n3 by gmail: active, sub=%s act=%s scope=%q", claims.Subject, actors(claims.Actor), claims.Scope)
+
+	var kill wire.Kill
+	s.run(2, &kill, "agent kill inbox-assistant --reason demo")
+	s.printStep("agent inbox-assistant is killed at n2: %s", fenceLine(&kill.Stop))
+	s.checkInactive("gmail")
+	s.run(2, nil, "agent activate inbox-assistant")
+	s.printLine("    inbox-assistant is activated again: it can start new sessions, and its old tokens stay revoked")
+}
+
+// create creates an object, such as "agent inbox-assistant", unless it exists.
+func (s *story) create(node int, object, description, flags string) {
+	noun, name, _ := strings.Cut(object, " ")
+	s.run(node, nil, noun+" create "+name+" "+flags+" --description", description)
+	if s.tolerate(identity.CodeAlreadyExists) {
+		s.printStep("%s exists from an earlier run", object)
+		return
+	}
+	s.printStep("%s is created at n%d", object, node)
+}
+
+// activate activates an agent or a principal that exists and is not active.
+func (s *story) activate(noun, id string) {
+	var object struct {
+		Status identity.Status `json:"status"`
+	}
+	s.execute(1, &object, nil, noun, "get", id)
+	if !s.tolerate(identity.CodeNotFound) && object.Status != identity.StatusActive {
+		s.run(1, nil, noun+" activate "+id)
+		s.printLine("    %s was %s in an earlier run and is active again", id, object.Status)
+	}
+}
+
+// ensureSecret saves a new secret of the application, unless the saved one still works.
+func (s *story) ensureSecret(application string) {
+	if secret, err := os.ReadFile(s.file(application + ".secret")); err == nil {
+		if _, err := s.nodes[1].client.Introspect(s.ctx, client.Credentials{ID: application, Secret: string(secret)}, "probe"); err == nil {
+			return
+		}
+	}
+	var existing []wire.Credential
+	s.execute(2, &existing, nil, "application", "credential", "list", application)
+	if len(existing) >= identity.MaxCredentials {
+		oldest := slices.MinFunc(existing, func(a, b wire.Credential) int { return cmp.Compare(a.CreatedAt, b.CreatedAt) })
+		s.run(2, nil, "application credential revoke "+application+" "+oldest.ID+" --reason demo")
+	}
+	var created wire.NewCredential
+	s.run(2, &created, "application credential create "+application)
+	s.save(application+".secret", created.Secret)
+}
+
+// introspect checks the application's saved token at a node. The example fails if the result is not the expected one.
+func (s *story) introspect(node int, application string, active bool) (result wire.Introspection) {
+	args := []string{"token", "introspect", "-", "--client-id", application, "--client-secret-file", s.file(application + ".secret")}
+	token, err := os.ReadFile(s.file(application + ".token"))
+	s.failure = cmp.Or(s.failure, err)
+	s.execute(node, &result, token, args...)
+	if s.failure == nil && result.Active != active {
+		s.failure = fmt.Errorf("n%d returned active=%t, expected %t", node, result.Active, active)
+	}
+	if active { // the later checks repeat this command
+		s.record(node, args, " < "+shellWord(s.file(application+".token")))
+	}
+	return result
+}
+
+// checkInactive asks each node only once: after a fence, no node may accept the token.
+func (s *story) checkInactive(application string) {
+	for node := 1; node <= demoNodes; node++ {
+		s.introspect(node, application, false)
+	}
+	s.printStep("introspected at n1, n2 and n3: inactive")
+}
+
+// run executes and records a command. Its arguments are the words of line, and then texts that may contain spaces.
+func (s *story) run(node int, result any, line string, texts ...string) {
+	args := append(strings.Fields(line), texts...)
+	s.execute(node, result, nil, args...)
+	s.record(node, args, "")
+	// Later commands must see this write at every node. Revocations are left out, so that the example tests the fence.
+	switch result.(type) {
+	case *wire.Revocation, *wire.Kill:
+	default:
+		for _, n := range s.nodes {
+			n.client.Observe(s.nodes[node-1].client.Index())
+		}
+	}
+}
+
+// execute runs a deputy command at one node, in this process. It decodes the output into result unless that is nil.
+func (s *story) execute(node int, result any, stdin []byte, args ...string) {
+	if s.failure != nil {
+		return
+	}
+	var out bytes.Buffer
+	a := &app{in: bytes.NewReader(stdin), out: &out, err: io.Discard, now: s.now, connected: s.nodes[node-1].client}
+	s.failure = a.execute(s.ctx, append([]string{"--output=json"}, args...))
+	if s.failure == nil && result != nil {
+		s.failure = json.Unmarshal(out.Bytes(), result)
+	}
+}
+
+// tolerate clears the failure if it has this code, and reports whether it did.
+func (s *story) tolerate(code identity.Code) bool {
+	if identity.CodeOf(s.failure) != code {
+		return false
+	}
+	s.failure = nil
+	return true
+}
+
+func (s *story) record(node int, args []string, redirect string) {
+	line := "    $ " + shellWord(os.Args[0])
+	for _, arg := range args {
+		line += " " + shellWord(arg)
+	}
+	s.commands = append(s.commands, line+" --addr "+s.nodes[node-1].address(publicOffset)+redirect+"\n")
+}
+
+// save writes the secret that the last command returned to a private file, so that it never appears on the screen.
+func (s *story) save(name, secret string) {
+	if s.failure == nil {
+		s.failure = privatefile.Replace(s.file(name), []byte(secret))
+		s.commands = append(s.commands, fmt.Sprintf("      # the demo saved the %s in %s\n", filepath.Ext(name)[1:], s.file(name)))
+	}
+}
+
+func (s *story) file(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *story) printStep(format string, args ...any) {
+	if s.failure == nil {
+		s.step++
+		s.printLine("%2d  %s", s.step, fmt.Sprintf(format, args...))
+	}
+}
+
+func (s *story) printLine(format string, args ...any) {
+	if s.failure == nil {
+		fmt.Fprintln(s.out, printable(fmt.Sprintf(format, args...)))
+	}
+}
+
+// shellWord quotes a word for a POSIX shell if it needs quotes.
+func shellWord(word string) string {
+	if !strings.ContainsAny(word, " \t\n'\"\\$`&|;<>()[]{}*?!#~") {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

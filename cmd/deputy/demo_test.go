@@ -28,7 +28,8 @@ func freeBase(t *testing.T) int {
 		base := 20000 + rand.IntN(12000)
 		free := true
 		for i := 1; i <= demoNodes && free; i++ {
-			free = newDemoNode(t.TempDir(), i, base).portsFree() == nil
+			_, err := newDemoNode(t.TempDir(), i, base).checkPorts()
+			free = err == nil
 		}
 		if free {
 			return base
@@ -95,7 +96,7 @@ func (p *demoProcess) pids(t *testing.T) map[string]int {
 		args := strings.Split(string(text), "\x00")
 		for i := 1; i <= demoNodes; i++ {
 			n := newDemoNode(p.dir, i, p.base)
-			if len(args) > 3 && args[1] == "server" && args[3] == n.configPath() {
+			if len(args) > 3 && args[1] == "server" && args[3] == n.path("deputy.yaml") {
 				found[n.id], err = strconv.Atoi(filepath.Base(filepath.Dir(entry)))
 				require.NoError(t, err)
 			}
@@ -116,16 +117,16 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 		t.Skip("the nodes' processes are found by way of /proc")
 	}
 	alone(t)
-	dir, base := filepath.Join(t.TempDir(), "deputy"), freeBase(t)
+	dir, base := filepath.Join(t.TempDir(), "deputy's data"), freeBase(t)
 
 	// The first run makes everything and walks through the example.
 	first := startDemo(t, dir, base)
 	first.says(t, "Ctrl-C stops the nodes")
 	text := first.out.String()
 	for _, step := range []string{
-		"agent support-triage-agent is made", "agent inbox-assistant is made", "application zendesk", "application gmail",
+		"agent support-triage-agent is created", "agent inbox-assistant is created", "application zendesk", "application gmail",
 		"introspected at n2 by zendesk: active", "revoked at n3: denied on 3/3 nodes in", "introspected at n1, n2 and n3: inactive",
-		"on behalf of user@company.com", "for 4h, resting on delegation dlg_", "act=inbox-assistant",
+		"on behalf of user@company.com", "for 4h, under delegation dlg_", "act=inbox-assistant",
 		"agent inbox-assistant is killed at n2: denied on 3/3 nodes in", "fenced", "inbox-assistant is activated again",
 	} {
 		require.Contains(t, text, step)
@@ -141,11 +142,14 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 	require.Len(t, *into[[]wire.Member](t, "", "cluster", "members"), demoNodes)
 	require.True(t, into[wire.SessionState](t, "", "session", "get", session[1]).Revoked)
 
+	requireReadmeSteps(t, text)
+	requireCommandsWork(t, text)
+
 	// A second demo of the same ports says who has them.
 	rival := startDemo(t, dir, base)
 	require.Equal(t, exitFailed, rival.ends(t))
-	require.Contains(t, rival.out.String(), "port "+strconv.Itoa(base+1)+", the public port of n1, is taken")
-	require.Contains(t, rival.out.String(), "running already as process "+strconv.Itoa(first.Process.Pid))
+	require.Contains(t, rival.out.String(), "port "+strconv.Itoa(base+1)+", the public port of n1, is unavailable")
+	require.Contains(t, rival.out.String(), "already running as process "+strconv.Itoa(first.Process.Pid))
 
 	// Whatever is stopped meanwhile, the next run works.
 	for _, args := range []string{"agent kill inbox-assistant", "principal kill user@company.com", "cluster drain n2", "cluster drain n1"} {
@@ -161,16 +165,46 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 	// The second run finds what the first has made; a node that dies ends it, with the node's last words.
 	second := startDemo(t, dir, base)
 	second.says(t, "Ctrl-C stops the nodes")
-	require.Contains(t, second.out.String(), "agent support-triage-agent is there from an earlier run")
-	require.Contains(t, second.out.String(), "application gmail is there from an earlier run")
+	requireReadmeSteps(t, second.out.String())
+	require.NotContains(t, second.out.String(), "credential create", "the saved secrets are reused")
+	require.Contains(t, second.out.String(), "agent support-triage-agent exists from an earlier run")
+	require.Contains(t, second.out.String(), "application gmail exists from an earlier run")
 	require.Contains(t, second.out.String(), "n2 was left draining; it serves again")
-	require.Contains(t, second.out.String(), "user@company.com is suspended from an earlier run")
+	require.Contains(t, second.out.String(), "user@company.com was suspended in an earlier run")
 	require.True(t, into[wire.SessionState](t, "", "session", "get", session[1]).Revoked, "a revocation survives")
 	require.NoError(t, syscall.Kill(second.pids(t)["n2"], syscall.SIGKILL))
 	require.Equal(t, exitFailed, second.ends(t))
-	require.Contains(t, second.out.String(), "node n2 ended by itself (signal: killed)")
+	require.Contains(t, second.out.String(), "node n2 exited unexpectedly (signal: killed)")
 	require.Contains(t, second.out.String(), "the last lines of "+filepath.Join(dir, "n2", "log"))
 	second.requireNoNodes(t)
+}
+
+// requireReadmeSteps checks that the output contains the README's sample, except for ids and times.
+func requireReadmeSteps(t *testing.T, output string) {
+	t.Helper()
+	readme, err := os.ReadFile("../../README.md")
+	require.NoError(t, err)
+	sample := regexp.MustCompile(`(?s) 5  session .*?inactive\n`).FindString(string(readme))
+	require.NotEmpty(t, sample)
+	varying := regexp.MustCompile(`ses_\S+|<?[\d.]+ m?s\b|\d/3`)
+	require.Contains(t, varying.ReplaceAllString(output, "_"), varying.ReplaceAllString(sample, "_"))
+}
+
+// requireCommandsWork runs every printed command in a shell.
+func requireCommandsWork(t *testing.T, output string) {
+	t.Helper()
+	commands := regexp.MustCompile(`(?m)^    \$ (.*)$`).FindAllStringSubmatch(output, -1)
+	require.Greater(t, len(commands), 10)
+	for _, command := range commands {
+		shell := exec.CommandContext(t.Context(), "sh", "-c", command[1])
+		shell.Env = append(os.Environ(), asCommand+"=1")
+		out, err := shell.CombinedOutput()
+		if strings.Contains(command[1], "--description") { // the demo has created this object
+			require.Contains(t, string(out), "already", command[1])
+			continue
+		}
+		require.NoError(t, err, "%s\n%s", command[1], out)
+	}
 }
 
 // useEnv does what `. DIR/env` does.
@@ -193,8 +227,8 @@ func TestTakenPortIsNamedWithWhatToDo(t *testing.T) {
 	defer l.Close()
 	got := deputy(t, "", "demo", "--dir", filepath.Join(t.TempDir(), "d"), "--base-port", strconv.Itoa(base))
 	require.Equal(t, exitFailed, got.code)
-	require.Contains(t, got.err, fmt.Sprintf("port %d, the cluster port of n2, is taken", base+12))
-	require.Contains(t, got.err, "hint: see who has it")
+	require.Contains(t, got.err, fmt.Sprintf("port %d, the cluster port of n2, is unavailable", base+12))
+	require.Contains(t, got.err, "hint: find the process")
 	require.Contains(t, got.err, "--base-port")
 }
 
@@ -206,17 +240,17 @@ func TestDemoWritesConfigurationsThatNodesTake(t *testing.T) {
 	}
 	for _, n := range nodes {
 		require.NoError(t, n.configure(nodes))
-		config, err := server.LoadConfig(n.configPath())
+		config, err := server.LoadConfig(n.path("deputy.yaml"))
 		require.NoError(t, err)
 		require.Equal(t, n.id, config.NodeID)
-		require.Equal(t, n.dataPath(), config.DataDir)
+		require.Equal(t, n.path("data"), config.DataDir)
 		require.Equal(t, n.id == "n1", config.Bootstrap)
-		require.Equal(t, n.public(), config.Public.Listen)
+		require.Equal(t, n.address(publicOffset), config.Public.Listen)
 	}
-	require.Equal(t, "127.0.0.1:8403", nodes[2].public())
-	require.Equal(t, "127.0.0.1:8413", nodes[2].cluster())
-	require.Equal(t, "127.0.0.1:8423", nodes[2].ops())
-	require.Equal(t, "127.0.0.1:8433", nodes[2].gossip())
+	require.Equal(t, "127.0.0.1:8403", nodes[2].address(publicOffset))
+	require.Equal(t, "127.0.0.1:8413", nodes[2].address(clusterOffset))
+	require.Equal(t, "127.0.0.1:8423", nodes[2].address(opsOffset))
+	require.Equal(t, "127.0.0.1:8433", nodes[2].address(gossipOffset))
 }
 
 func TestTailOfALogIsBounded(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/deputy-id/deputy/internal/privatefile"
 )
 
-const devAccessDescription = "dev.json in the folder deputy of the user's configuration folder ($XDG_CONFIG_HOME or ~/.config)"
+const devAccessDescription = "deputy/dev.json in your configuration folder ($XDG_CONFIG_HOME or ~/.config)"
 
 // devAccess is where a development node runs, and its root token. `deputy server --dev` writes it for the
 // commands of the same user and removes it at its end.
@@ -42,7 +42,7 @@ func readDevAccess() (*devAccess, error) {
 		return nil, err
 	}
 	if info.Mode().Perm()&0o077 != 0 {
-		return nil, fmt.Errorf("%s holds a token and others can read it; remove it, or chmod 600 it", path)
+		return nil, fmt.Errorf("%s contains a token and others can read it; remove it or run chmod 600 on it", path)
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {

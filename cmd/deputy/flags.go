@@ -1,143 +1,148 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
-	"fmt"
+	"cmp"
+	"errors"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
 )
 
-// body is the request body of a command: the file of -f as it stands, or what the flags say.
-type body struct{ file string }
+// names is a flag for a list of names without commas or spaces: --scope a,b equals --scope a --scope b.
+type names []string
 
-// flag adds -f and makes it exclude the flags that would say the same.
-func (b *body) flag(cmd *cobra.Command, instead ...string) {
-	cmd.Flags().StringVarP(&b.file, "file", "f", "", "take the API's JSON from a file, or from standard input with -")
-	for _, name := range instead {
-		cmd.MarkFlagsMutuallyExclusive("file", name)
+func (n *names) Type() string   { return "stringArray" }
+func (n *names) String() string { return strings.Join(*n, ",") }
+
+func (n *names) Set(text string) error {
+	if *n == nil {
+		*n = names{} // an empty flag differs from an absent one
 	}
-}
-
-// or returns the file's JSON, or else what made makes.
-func (b *body) or(a *app, made func() (any, error)) (any, error) {
-	if b.file != "" {
-		return a.readBody(b.file)
-	}
-	return made()
-}
-
-// nameOrFile takes one name, or none with -f.
-func (b *body) nameOrFile(what string) cobra.PositionalArgs {
-	return func(_ *cobra.Command, args []string) error {
-		switch {
-		case b.file == "" && len(args) == 0:
-			return usagef("the %s is missing; name it, or give its JSON with -f FILE", what)
-		case b.file != "" && len(args) > 0:
-			return usagef("the %s %q is given beside -f; the file names it already", what, args[0])
-		case len(args) > 1:
-			return usagef("one %s at a time; %d are given", what, len(args))
-		}
-		return nil
-	}
-}
-
-// names is a flag for a list of names, which hold neither commas nor spaces: --scope a --scope b is --scope a,b as well.
-type names struct{ list *[]string }
-
-func namesVar(flags *pflag.FlagSet, list *[]string, name, usage string) {
-	flags.Var(names{list}, name, usage)
-}
-
-// Set implements pflag.Value.
-func (n names) Set(text string) error {
-	if *n.list == nil {
-		*n.list = []string{} // an empty flag is not an absent one
-	}
-	*n.list = append(*n.list, strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })...)
+	*n = append(*n, splitList(text)...)
 	return nil
 }
 
-// String implements pflag.Value.
-func (n names) String() string {
-	if n.list == nil {
-		return ""
-	}
-	return strings.Join(*n.list, ",")
+func splitList(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// Type implements pflag.Value. It is the word in the help of a repeatable flag.
-func (n names) Type() string { return "stringArray" }
+// scopesValue is like names, and also validates the scopes, so that an error names the flag.
+type scopesValue identity.Scopes
 
-// exactly wants the named arguments, no more and no less.
+func (s *scopesValue) Type() string   { return "stringArray" }
+func (s *scopesValue) String() string { return string(*s) }
+
+func (s *scopesValue) Set(text string) error {
+	all, err := identity.NewScopes(append(identity.Scopes(*s).List(), splitList(text)...))
+	*s = scopesValue(all)
+	return err
+}
+
+// durationValue is a duration flag for an API field that counts whole units.
+type durationValue struct {
+	count *int64
+	unit  time.Duration
+}
+
+func inSeconds(count *int64) durationValue { return durationValue{count, time.Second} }
+
+func (d durationValue) Type() string { return "duration" }
+
+func (d durationValue) String() string {
+	if *d.count == 0 {
+		return "0" // the help omits this default
+	}
+	return (time.Duration(*d.count) * d.unit).String()
+}
+
+// Set rounds up, because the API reads 0 as an absent duration.
+func (d durationValue) Set(text string) error {
+	value, err := time.ParseDuration(text)
+	if value < 0 {
+		return errors.New("a duration must not be negative")
+	}
+	*d.count = int64(value/d.unit + min(value%d.unit, 1))
+	return err
+}
+
+// completeWith makes the shell offer fixed values for a flag.
+func completeWith(cmd *cobra.Command, flag string, choices ...string) {
+	mustComplete(cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp)))
+}
+
+// exactly requires exactly the named arguments.
 func exactly(names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) < len(names) {
 			return usagef("%s is missing", names[len(args)])
 		}
 		if len(args) > len(names) {
-			return usagef("%q is one argument too many", args[len(names)])
+			return usagef("unexpected argument %q", args[len(names)])
 		}
 		return nil
 	}
 }
 
-// listing is the flags of every list.
-type listing struct {
-	list client.List
-	all  bool
+// paged adds the flags that select pages of a list.
+func (a *app) paged(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().IntVar(&a.page.Limit, "limit", 0, "items per page (default 100, at most 1000)")
+	cmd.Flags().StringVar(&a.page.After, "after", "", "continue after this item")
+	cmd.Flags().BoolVar(&a.allPages, "all", false, "read all pages")
+	return cmd
 }
 
-func (l *listing) flags(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&l.list.Limit, "limit", 0, "items in one answer (default 100, at most 1000)")
-	cmd.Flags().StringVar(&l.list.After, "after", "", "go on after this item")
-	cmd.Flags().BoolVar(&l.all, "all", false, "every page, one after the other")
-}
-
-// read gets the page asked for, or all of them.
-func read[T any](ctx context.Context, l *listing, get func(context.Context, client.List) (*client.Page[T], error)) (*client.Page[T], error) {
-	if !l.all {
-		return get(ctx, l.list)
-	}
-	p := &client.Page[T]{}
-	for item, err := range client.All(ctx, l.list, get) {
-		if err != nil {
-			return nil, err
+// conditional adds --if-revision to a command that changes or deletes one object.
+func conditional(cmd *cobra.Command) *cobra.Command {
+	revision := cmd.Flags().Uint64("if-revision", 0, "fail unless the object is still at this revision, which 'get -o json' shows")
+	before(cmd, func() error {
+		if cmd.Flags().Changed("if-revision") {
+			cmd.SetContext(client.With(cmd.Context(), client.IfRevision(*revision)))
 		}
-		p.Items = append(p.Items, item)
-	}
-	return p, nil
+		return nil
+	})
+	return cmd
 }
 
-// scopes checks scopes before they travel, so that the message names the flag.
-func scopes(names []string) (identity.Scopes, error) {
-	s, err := identity.NewScopes(names)
-	if err != nil {
-		return "", usagef("--scope %v", err)
-	}
-	return s, nil
+// optionFlag adds a switch that applies an option to the command's requests.
+func optionFlag(cmd *cobra.Command, option client.Option, name, usage string) *bool {
+	set := cmd.Flags().Bool(name, false, usage)
+	before(cmd, func() error {
+		if *set {
+			cmd.SetContext(client.With(cmd.Context(), option))
+		}
+		return nil
+	})
+	return set
 }
 
-// expiry turns a duration of the command line into an instant. Where the flag was not given it is 0, which is never; a 0
-// that was typed checkGiven has refused.
-func (a *app) expiry(in time.Duration) (identity.Instant, error) {
-	if in < 0 {
-		return 0, usagef("--expires-in is %s; it must not be negative", in)
-	}
-	if in == 0 {
-		return 0, nil
-	}
-	return identity.InstantOf(a.now().Add(in)), nil
+// aliased adds other names to a command.
+func aliased(cmd *cobra.Command, aliases ...string) *cobra.Command {
+	cmd.Aliases = aliases
+	return cmd
 }
 
-// holder is the flags that say whose credential a command uses.
+// nonEmpty returns the texts that are not empty.
+func nonEmpty(texts ...string) []string {
+	return slices.DeleteFunc(texts, func(text string) bool { return text == "" })
+}
+
+const expiresInUsage = "expire after this duration (default: never)"
+
+// expiry converts --expires-in to an instant. An absent flag yields 0, which means never; checkGiven refuses an explicit 0.
+func (a *app) expiry(seconds int64) identity.Instant {
+	if seconds == 0 {
+		return 0
+	}
+	return identity.InstantOf(a.now().Add(time.Duration(seconds) * time.Second))
+}
+
+// holder contains the flags that select the credential of an agent or application.
 type holder struct {
 	id   string
 	file string
@@ -146,8 +151,8 @@ type holder struct {
 
 func (h *holder) flags(cmd *cobra.Command, whose string) {
 	cmd.Flags().StringVar(&h.id, "client-id", "", "id of the "+whose+" (default $"+envClientID+")")
-	cmd.Flags().StringVar(&h.file, "client-secret-file", "", "file with its secret, - for standard input (default $"+envClientSecret+")")
-	cmd.Flags().StringVar(&h.key, "client-key-file", "", "file with its private key in PEM, in place of a secret (private_key_jwt)")
+	cmd.Flags().StringVar(&h.file, "client-secret-file", "", "file with the client secret, - for standard input (default $"+envClientSecret+")")
+	cmd.Flags().StringVar(&h.key, "client-key-file", "", "PEM file with the client's private key, instead of a secret (private_key_jwt)")
 	cmd.MarkFlagsMutuallyExclusive("client-secret-file", "client-key-file")
 }
 
@@ -167,10 +172,7 @@ func (a *app) keyFile(path string) (*client.Key, error) {
 const maxSecretFile = 4096
 
 func (h *holder) credentials(a *app) (client.Credentials, error) {
-	c := client.Credentials{ID: h.id, Secret: os.Getenv(envClientSecret)}
-	if c.ID == "" {
-		c.ID = os.Getenv(envClientID)
-	}
+	c := client.Credentials{ID: cmp.Or(h.id, os.Getenv(envClientID)), Secret: os.Getenv(envClientSecret)}
 	if h.file != "" {
 		text, err := a.readFile(h.file, maxSecretFile)
 		if err != nil {
@@ -186,7 +188,7 @@ func (h *holder) credentials(a *app) (client.Credentials, error) {
 		c.Key, c.Secret = key, ""
 	}
 	if c.ID == "" || c.Secret == "" && c.Key == nil {
-		return c, usagef("a client's id and secret are needed: set %s and %s, or use --client-id and --client-secret-file or --client-key-file", envClientID, envClientSecret)
+		return c, usagef("client credentials are required: set %s and %s, or use --client-id with --client-secret-file or --client-key-file", envClientID, envClientSecret)
 	}
 	return c, nil
 }
@@ -203,69 +205,7 @@ func (a *app) tokenArgument(argument string) (string, error) {
 	}
 	token := strings.TrimSpace(string(text))
 	if token == "" {
-		return "", usagef("standard input holds no token")
+		return "", usagef("standard input contains no token")
 	}
 	return token, nil
-}
-
-// complete offers names from the cluster while the user types, if it answers at once.
-func (a *app) complete(names func(context.Context, *client.Client) ([]string, error)) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		c, err := a.client()
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		found, err := names(ctx, c)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return found, cobra.ShellCompDirectiveNoFileComp
-	}
-}
-
-func (a *app) completeAgents() cobra.CompletionFunc {
-	return a.complete(func(ctx context.Context, c *client.Client) ([]string, error) {
-		p, err := c.Agents(ctx, client.List{})
-		if err != nil {
-			return nil, err
-		}
-		names := make([]string, len(p.Items))
-		for i := range p.Items {
-			names[i] = p.Items[i].ID
-		}
-		return names, nil
-	})
-}
-
-func (a *app) completeApplications() cobra.CompletionFunc {
-	return a.complete(func(ctx context.Context, c *client.Client) ([]string, error) {
-		p, err := c.Applications(ctx, client.List{})
-		if err != nil {
-			return nil, err
-		}
-		names := make([]string, len(p.Items))
-		for i := range p.Items {
-			names[i] = p.Items[i].ID
-		}
-		return names, nil
-	})
-}
-
-// patch is a merge patch from a file, or the one that flags made, which must not be empty.
-func (b *body) patch(a *app, made map[string]any) (any, error) {
-	return b.or(a, func() (any, error) {
-		if len(made) == 0 {
-			return nil, usagef("nothing to change is given; name a flag, or a merge patch with -f FILE")
-		}
-		text, err := json.Marshal(made)
-		if err != nil {
-			return nil, fmt.Errorf("encoding the patch: %w", err)
-		}
-		return json.RawMessage(text), nil
-	})
 }

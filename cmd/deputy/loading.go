@@ -21,7 +21,7 @@ const (
 // putOffCollecting lets the heap grow while a snapshot of so many bytes is read; done puts everything back as it was, and
 // gives back to the system what reading has left. These settings are the process's own, so this is for the command that is
 // the process, and not for a server that may be one of several in it. It does nothing where the operator has set the
-// collector by GOGC, or a limit by GOMEMLIMIT that leaves no room, or where the machine has too little memory to spare.
+// collector by GOGC, or a limit by GOMEMLIMIT that is too low, or where the machine has too little memory to spare.
 func putOffCollecting(snapshot, available int64) (done func()) {
 	bound := loadingHeap * snapshot
 	limit := debug.SetMemoryLimit(-1)
@@ -37,10 +37,10 @@ func putOffCollecting(snapshot, available int64) (done func()) {
 			debug.SetMemoryLimit(limit)
 		})
 	}
-	// The first collection says that the bound was reached. With more alive than that, one would follow another.
+	// The first collection reports that the bound was reached. With more alive than that, one would follow another.
 	runtime.AddCleanup(new([64]byte), func(restore func()) { restore() }, restore)
 	return func() {
 		restore()
-		go debug.FreeOSMemory() // it collects, too, and whoever is served need not wait
+		go debug.FreeOSMemory() // it collects, too, and clients need not wait
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"time"
 
@@ -16,212 +15,99 @@ import (
 // removalPatience is what a removal may take: the end of the node's lease, at most a minute, and some commits.
 const removalPatience = 90 * time.Second
 
-func (a *app) completeNodes() cobra.CompletionFunc {
-	return a.complete(func(ctx context.Context, c *client.Client) ([]string, error) {
-		p, err := c.Members(ctx)
-		if err != nil {
-			return nil, err
-		}
-		ids := make([]string, len(p.Items))
-		for i := range p.Items {
-			ids[i] = p.Items[i].ID
-		}
-		return ids, nil
-	})
-}
-
-func (a *app) clusterDrain() *cobra.Command {
+func clusterDrain(r resource) *cobra.Command {
 	var undo bool
-	cmd := &cobra.Command{
-		Use:   "drain NODE",
-		Short: "Have a node mint nothing and lead no more, before it is removed or maintained",
-		Long: `A drained node hands leadership over, answers 503 to whoever wants a token from it, and reports itself as not
-ready, so that load balancers leave it. It goes on checking tokens. --undo takes that back.`,
-		Example: `  deputy cluster drain n4
-  deputy cluster drain n4 --undo`,
-		Args:              exactly("the node's id"),
-		ValidArgsFunction: a.completeNodes(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			drain, err := c.DrainMember(ctx, args[0], !undo)
-			if err != nil {
-				return err
+	cmd := r.item("drain", "Stop a node from minting and leading, before removal or maintenance", "\n--undo", func(in *input) (any, error) {
+		drain, err := in.client.DrainMember(in.ctx, in.id, !undo)
+		return view{value: drain, draw: func(s *sheet) {
+			s.field("Node", drain.ID)
+			s.field("Draining", yesNo(drain.Draining))
+			if drain.Draining {
+				s.field("Next", "deputy cluster remove "+drain.ID+", or stop it for maintenance; --undo ends the drain")
 			}
-			return a.show(drain, func(s *sheet) {
-				s.field("Node", drain.ID)
-				s.field("Draining", yesNo(drain.Draining))
-				if drain.Draining {
-					s.field("Next", "deputy cluster remove "+drain.ID+", or stop it for maintenance; --undo takes this back")
-				}
-			})
-		}),
-	}
+		}}, err
+	})
+	cmd.Long = `A drained node transfers leadership and responds to token requests with 503. It reports that it is not ready, so
+load balancers skip it. It still checks tokens. --undo ends the drain.`
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the node mint and lead again")
 	return cmd
 }
 
-func (a *app) clusterRemove() *cobra.Command {
+func (a *app) clusterRemove(r resource) *cobra.Command {
+	const examples = "--reason 'disk failed'\n--compromised --reason INC-42"
 	var reason string
-	var force, compromised bool
-	cmd := &cobra.Command{
-		Use:   "remove NODE",
-		Short: "Take a node out of the cluster for good; its id is never used again",
-		Long: `A removal first ends the node's right to speak: it gives its lease up, or the lease runs out. Then it leaves the
-cluster, and the key that gossip is encrypted with is replaced. What it signed verifies until it ends.
+	var compromised *bool
+	cmd := r.item("remove", "Remove a node permanently; its id cannot be reused", examples, func(in *input) (any, error) {
+		removed, err := in.client.RemoveMember(in.ctx, in.id, reason)
+		return view{value: removed, draw: func(s *sheet) {
+			s.field("Removed", removed.ID)
+			if *compromised {
+				s.field("Its tokens", "are revoked")
+			} else {
+				s.field("Its tokens", "remain valid until they expire")
+			}
+			s.field("Next", "its process exits automatically; its data folder cannot be used again")
+		}}, err
+	})
+	cmd.Long = `Remove a node permanently. First the node releases its lease, or the lease expires. Then the node leaves the
+cluster, and the gossip key is replaced. Tokens that it signed remain valid until they expire.
 
---compromised says that its keys may be in wrong hands: whatever it signed is revoked.
---force removes it also where too few live voters would remain: writes may then stop until one comes back.`,
-		Example: `  deputy cluster remove n4 --reason 'disk failed'
-  deputy cluster remove n4 --compromised --reason INC-42`,
-		Args:              exactly("the node's id"),
-		ValidArgsFunction: a.completeNodes(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			var options []client.Option
-			if force {
-				options = append(options, client.Force())
-			}
-			if compromised {
-				options = append(options, client.Compromised())
-			}
-			removed, err := c.RemoveMember(ctx, args[0], reason, options...)
-			if err != nil {
-				return err
-			}
-			return a.show(removed, func(s *sheet) {
-				s.field("Removed", removed.ID)
-				if compromised {
-					s.field("Its tokens", "are revoked")
-				} else {
-					s.field("Its tokens", "stay good until they end")
-				}
-				s.field("Next", "its process ends by itself; its data folder is of no use any more")
-			})
-		}),
-	}
+Use --compromised if its keys may have leaked. With --force, writes may stop until another voter returns.`
 	a.waits(cmd, removalPatience)
-	cmd.Flags().StringVar(&reason, "reason", "", "kept with the member's record")
-	cmd.Flags().BoolVar(&force, "force", false, "also where the cluster may lose its quorum")
-	cmd.Flags().BoolVar(&compromised, "compromised", false, "revoke whatever the node signed")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record with the removal")
+	optionFlag(cmd, client.Force(), "force", "remove the node even if the cluster may lose its quorum")
+	compromised = optionFlag(cmd, client.Compromised(), "compromised", "revoke all tokens that the node signed")
 	return cmd
 }
 
-func (a *app) clusterRotateKeys() *cobra.Command {
-	return &cobra.Command{
-		Use:   "rotate-keys [NODE]",
-		Short: "Have a node, or every node, make a new token key",
-		Long: `Each node publishes its next key, waits until every other node has it, signs with it from then on, and retires the
-old one, which verifies until its last token has ended. Nobody notices.`,
-		Example: `  deputy cluster rotate-keys
-  deputy cluster rotate-keys n2`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 1 {
-				return usagef("%q is one argument too many; without any, all nodes rotate", args[1])
-			}
-			return nil
-		},
-		ValidArgsFunction: a.completeNodes(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			node := ""
-			if len(args) == 1 {
-				node = args[0]
-			}
-			change, err := c.RotateKey(ctx, node)
-			if err != nil {
-				return err
-			}
-			return a.show(change, func(s *sheet) {
-				s.field("Asked for", "a new token key at "+cmp.Or(node, "every node"))
-				s.field("Watch", "deputy cluster status shows the key that each node signs with")
-			})
-		}),
-	}
+func clusterRotateKeys(r resource) *cobra.Command {
+	cmd := r.command("rotate-keys [NODE]", "Rotate the token signing key of one node or all nodes", "\nn2", func(in *input) (any, error) {
+		change, err := in.client.RotateKey(in.ctx, in.id)
+		return view{value: change, draw: func(s *sheet) {
+			s.field("Requested", "a new token key at "+cmp.Or(in.id, "every node"))
+			s.field("Watch", "deputy cluster status shows the key that each node signs with")
+		}}, err
+	})
+	cmd.Long = `Each node publishes its next key and signs with it once all other nodes have it. The old key remains valid until
+its last token expires. Clients see no interruption.`
+	cmd.Args = cobra.MaximumNArgs(1)
+	cmd.ValidArgsFunction = r.completeIDs
+	return cmd
 }
 
-func (a *app) clusterRotateGossip() *cobra.Command {
-	return &cobra.Command{
-		Use:     "rotate-gossip-key",
-		Short:   "Replace the key that gossip is encrypted with: add, use, drop",
-		Example: "  deputy cluster rotate-gossip-key",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			change, err := c.RotateGossipKey(ctx)
-			if err != nil {
-				return err
-			}
-			return a.show(change, func(s *sheet) { s.field("Rotating", "the gossip key; each step waits for every node") })
-		}),
-	}
+func clusterRotateGossip(r resource) *cobra.Command {
+	return r.command("rotate-gossip-key", "Rotate the key that encrypts gossip", "", func(in *input) (any, error) {
+		change, err := in.client.RotateGossipKey(in.ctx)
+		return summary(change, "Rotating", "the gossip key; each step waits for every node"), err
+	})
 }
 
 func (a *app) clusterSettings() *cobra.Command {
-	show := &cobra.Command{
-		Use:     "show",
-		Short:   "What holds for the whole cluster",
-		Example: "  deputy cluster settings show",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			settings, err := c.Settings(ctx)
-			if err != nil {
-				return err
-			}
-			return a.showSettings(settings)
-		}),
-	}
-	return group(&cobra.Command{Use: "settings", Short: "What holds for the whole cluster, and how to change it"}, show, conditional(a.settingsSet()))
+	r := resource{app: a, path: "cluster settings"}
+	show := r.command("show", "Show the cluster settings", "", func(in *input) (any, error) {
+		return in.client.Settings(in.ctx)
+	})
+	f := settingsForm()
+	set := r.command("set", "Change cluster settings", "--lease 2s --offline-ttl 2m --key-rotation 720h", f.submit(a, f.patch, func(in *input) (any, error) {
+		return in.client.PatchSettings(in.ctx, in.body)
+	}))
+	set.Flags().AddFlagSet(&f.flags)
+	return group(&cobra.Command{Use: "settings", Short: "Show and change the cluster settings"}, show, conditional(set))
 }
 
-func (a *app) settingsSet() *cobra.Command {
-	var lease, offline, rotation time.Duration
-	var urls []string
-	var operators, protect bool
-	var signing string
-	cmd := &cobra.Command{
-		Use:     "set",
-		Short:   "Change what holds for the whole cluster, as the flags say",
-		Example: "  deputy cluster settings set --lease 2s --offline-ttl 2m --key-rotation 720h",
-		Args:    exactly(),
-	}
-	cmd.RunE = a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-		patch := map[string]any{}
-		flags := cmd.Flags()
-		if flags.Changed("lease") {
-			patch["lease_milliseconds"] = lease.Milliseconds()
-		}
-		if flags.Changed("offline-ttl") {
-			patch["offline_token_ttl_seconds"] = seconds(offline)
-		}
-		if flags.Changed("key-rotation") {
-			patch["key_rotation_seconds"] = seconds(rotation)
-		}
-		if flags.Changed("operators-add-nodes") {
-			patch["operators_add_nodes"] = operators
-		}
-		if flags.Changed("external-url") {
-			patch["external_urls"] = urls
-		}
-		if flags.Changed("protect-policies") {
-			patch["protect_policies"] = protect
-		}
-		if flags.Changed("default-signing-alg") {
-			patch["default_signing_alg"] = signing
-		}
-		if len(patch) == 0 {
-			return usagef("nothing to change; --help lists what can be")
-		}
-		settings, err := c.PatchSettings(ctx, patch)
-		if err != nil {
-			return err
-		}
-		return a.showSettings(settings)
-	})
-	flags := cmd.Flags()
-	flags.DurationVar(&lease, "lease", 0, "how long a node may speak after it proved to be fresh, 500ms to 60s; a fence waits no longer")
-	flags.DurationVar(&offline, "offline-ttl", 0, "longest token for an application that verifies offline")
-	flags.DurationVar(&rotation, "key-rotation", 0, "how often each node makes a new token key, 1h to 8760h; 0: only by command")
-	flags.BoolVar(&operators, "operators-add-nodes", false, "let role operator make join tokens; a node signs tokens that every service trusts, so this is as much as role admin")
-	flags.StringArrayVar(&urls, "external-url", nil, "a further URL under which the cluster is reached; replaces them all")
-	flags.BoolVar(&protect, "protect-policies", false, "refuse changes by provisioners after which an enforced policy would forbid less; false: only warn of them")
-	flags.StringVar(&signing, "default-signing-alg", "", "how tokens of new applications are signed, where these don't say: EdDSA or ES256")
-	return cmd
+func settingsForm() *form {
+	var s wire.Settings
+	f := &form{}
+	f.field("lease_milliseconds", durationValue{&s.LeaseMilliseconds, time.Millisecond}, "lease",
+		"duration of a node's lease, 500ms to 60s; a fence waits at most this long")
+	f.field("offline_token_ttl_seconds", inSeconds(&s.OfflineTokenTTLSeconds), "offline-ttl", "maximum token lifetime for applications that verify offline")
+	f.field("key_rotation_seconds", inSeconds(&s.KeyRotationSeconds), "key-rotation", "interval between token key rotations, 1h to 8760h; 0 for manual rotation")
+	f.field("operators_add_nodes", &s.OperatorsAddNodes, "operators-add-nodes",
+		"let operators create join tokens; this equals admin access, because every service trusts a node's tokens")
+	f.field("external_urls", &s.ExternalURLs, "external-url", "additional URL of the cluster (repeatable; replaces the list)")
+	f.field("protect_policies", &s.ProtectPolicies, "protect-policies", "refuse changes by provisioners that weaken an enforced policy; if false, only warn")
+	f.field("default_signing_alg", (*string)(&s.DefaultSigningAlg), "default-signing-alg", "default signature algorithm of new applications: EdDSA or ES256")
+	return f
 }
 
 func (a *app) showSettings(settings *wire.Settings) error {
@@ -238,8 +124,8 @@ func (a *app) showSettings(settings *wire.Settings) error {
 			rotation = fmt.Sprint("every ", secondsText(settings.KeyRotationSeconds))
 		}
 		s.field("Token keys", "rotated "+rotation)
-		if settings.OperatorsAddNodes { // a server of the first release does not say it
-			s.field("Nodes", "added by admins and operators, who can thereby do as much as an admin")
+		if settings.OperatorsAddNodes { // a server of the first release does not report it
+			s.field("Nodes", "added by admins and operators, which gives operators admin access")
 		}
 		if settings.DefaultSigningAlg == identity.ES256 {
 			s.field("Signatures", "ES256 for new applications")
@@ -251,10 +137,10 @@ func (a *app) showSettings(settings *wire.Settings) error {
 	})
 }
 
-// protectionText says whether provisioners can get around policies by changing what these read.
+// protectionText reports whether provisioners can get around policies by changing what these read.
 func protectionText(settings *wire.Settings) string {
 	if settings.ProtectPolicies {
-		return "protected: only admins change what would weaken them"
+		return "protected: only admins can make changes that weaken them"
 	}
 	return "not protected: provisioners can weaken them (deputy cluster settings set --protect-policies)"
 }

@@ -200,3 +200,37 @@ func compact(t *testing.T, text string) string {
 	require.NoError(t, err)
 	return string(b)
 }
+
+// Request bodies for -f.
+const (
+	triageAgent = `{
+  "profile": {
+    "name": "support-triage-agent",
+    "description": "Classifies Zendesk tickets and assigns to queues",
+    "owner_group": "ai-engineering",
+    "agent_type": "autonomous"
+  },
+  "default_scopes": ["zendesk.tickets.read", "zendesk.tickets.assign"],
+  "max_session_duration_seconds": 3600
+}`
+	inboxAgent = `{
+  "profile": {
+    "name": "inbox-assistant",
+    "description": "Reviews an inbox and drafts replies",
+    "owner_group": "productivity",
+    "agent_type": "user-delegated"
+  },
+  "default_scopes": ["gmail.read", "gmail.draft"],
+  "max_session_duration_seconds": 14400
+}`
+	zendeskApplication = `{"name": "zendesk", "description": "Tickets of the support team", "audience": "https://company.zendesk.com",
+  "scopes": ["zendesk.tickets.read", "zendesk.tickets.assign"]}`
+	gmailApplication = `{"name": "gmail", "description": "Mailboxes of the company", "audience": "https://gmail.googleapis.com",
+  "scopes": ["gmail.read", "gmail.draft"]}`
+	triageSession = `{"agent_id": "support-triage-agent", "principal_user_id": null,
+  "requested_scopes": ["zendesk.tickets.read", "zendesk.tickets.assign"],
+  "trigger_reason": "scheduled run at 2026-04-17T08:00Z"}`
+	inboxSession = `{"agent_id": "inbox-assistant", "principal_user_id": "user@company.com",
+  "requested_scopes": ["gmail.read", "gmail.draft"],
+  "trigger_reason": "user clicked 'summarize inbox'", "max_duration_seconds": 14400}`
+)

@@ -1,16 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
 	"unicode"
 
-	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
 )
 
@@ -43,22 +45,66 @@ func (a *app) show(v any, human func(*sheet)) error {
 	return s.w.Flush()
 }
 
-// showPage writes one page of a list, and on standard error how to get the next.
-func showPage[T any](a *app, p *client.Page[T], header string, row func(*sheet, *T)) error {
-	items := p.Items
-	if items == nil {
-		items = []T{}
+// view is the result of an action together with its table layout.
+type view struct {
+	value any
+	draw  func(*sheet)
+	next  string // the cursor of the next page, if there is one
+}
+
+// summary returns a view whose table is a single line.
+func summary(value any, label, text string) view {
+	return view{value: value, draw: func(s *sheet) { s.field(label, text) }}
+}
+
+// print writes the result of an action: a view, or a response that has a standard layout.
+func (a *app) print(result any) error {
+	switch r := result.(type) {
+	case nil:
+		return nil
+	case view:
+		defer a.noteNextPage(r.next)
+		return a.show(r.value, r.draw)
+	case *wire.Agent:
+		return a.showAgent(r)
+	case *wire.AgentStatus:
+		return a.showAgentStatus(r)
+	case *wire.Application:
+		return a.showApplication(r)
+	case *wire.Approval:
+		return a.showApproval(r)
+	case *wire.Delegation:
+		return a.showDelegation(r)
+	case *wire.Deleted:
+		return a.showDeleted(r)
+	case *wire.Kill:
+		return a.showKill(r)
+	case *wire.Policy:
+		return a.showPolicy(r)
+	case *wire.Principal:
+		return a.showPrincipal(r)
+	case *wire.Revocation:
+		return a.showRevocation(r)
+	case *wire.Session:
+		return a.showSession(r)
+	case *wire.SessionState:
+		return a.showState(r)
+	case *wire.Settings:
+		return a.showSettings(r)
+	case *wire.Simulation:
+		return a.showSimulation(r)
+	case *wire.Token:
+		return a.showToken(r)
+	case *wire.TrustedIssuer:
+		return a.showIssuer(r)
 	}
-	err := a.show(items, func(s *sheet) {
-		s.row(strings.Fields(header)...)
-		for i := range items {
-			row(s, &items[i])
-		}
-	})
-	if err == nil && p.Next != "" {
-		fmt.Fprintf(a.err, "there are more: --after %s, or --all\n", printable(p.Next))
+	panic(fmt.Sprintf("BUG: %T has no layout", result))
+}
+
+func (a *app) noteNextPage(cursor string) {
+	if cursor != "" {
+		a.note("more results are available: use --after %s or --all", cursor)
 	}
-	return err
 }
 
 func writeJSON(w io.Writer, v any) error {
@@ -95,10 +141,23 @@ func (s *sheet) field(name, value string) {
 	}
 }
 
+// secret draws a new secret. It is empty if the first response was lost, because a node never returns a secret twice.
+func (s *sheet) secret(name, secret, hint string) {
+	s.field(name, cmp.Or(secret, hint, "lost with a broken connection; revoke this one and create another"))
+	if secret != "" {
+		s.field("Keep it", "it is shown only once")
+	}
+}
+
+// onBehalfOf draws the principal of a session. An autonomous session has none.
+func (s *sheet) onBehalfOf(principal string) {
+	s.field("On behalf of", cmp.Or(principal, "no user (autonomous)"))
+}
+
 // gap leaves a line free; what follows has columns of its own.
 func (s *sheet) gap() { fmt.Fprintln(s.w) }
 
-// when tells a time as a person would: near ones by distance, far ones by date.
+// when formats a time for people: near ones by distance, far ones by date.
 func (s *sheet) when(t identity.Instant) string {
 	if t.IsZero() {
 		return ""
@@ -113,7 +172,7 @@ func (s *sheet) when(t identity.Instant) string {
 	return span(-d) + " ago"
 }
 
-// by tells the time by which something holds, which may be over.
+// by formats a deadline, which may have passed.
 func (s *sheet) by(t identity.Instant) string {
 	switch d := t.Time().Sub(s.now); {
 	case d <= 0:
@@ -147,12 +206,15 @@ func units(d, large time.Duration, largeName string, small time.Duration, smallN
 
 func secondsText(n int64) string { return span(time.Duration(n) * time.Second) }
 
-func dash(cell string) string {
-	if cell == "" {
-		return "-"
+// rounded formats a duration with about three significant digits.
+func rounded(d time.Duration) string {
+	if d < time.Second {
+		return d.Round(time.Millisecond).String()
 	}
-	return cell
+	return d.Round(10 * time.Millisecond).String()
 }
+
+func dash(cell string) string { return cmp.Or(cell, "-") }
 
 func yesNo(b bool) string {
 	if b {
@@ -161,12 +223,26 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-func joined[S ~string](items []S) string {
+func joined[S ~string](items []S) string { return strings.Join(asStrings(items), " ") }
+
+func asStrings[S ~string](items []S) []string {
 	texts := make([]string, len(items))
 	for i, item := range items {
 		texts[i] = string(item)
 	}
-	return strings.Join(texts, " ")
+	return texts
+}
+
+func commas(items []string) string { return strings.Join(items, ", ") }
+
+func count(n int) string { return strconv.Itoa(n) }
+
+// countOrMore formats a count that the node may have stopped at a limit.
+func countOrMore(n int, truncated bool) string {
+	if truncated {
+		return count(n) + " or more"
+	}
+	return count(n)
 }
 
 // brief cuts a list or a text down to what a row can take; the single object shows all of it.
@@ -192,7 +268,7 @@ func printable(text string) string {
 	}, text)
 }
 
-// note tells the person at the terminal something beside the answer.
+// note prints a message to standard error.
 func (a *app) note(format string, args ...any) {
 	fmt.Fprintln(a.err, printable(fmt.Sprintf(format, args...)))
 }

@@ -40,7 +40,7 @@ func TestTableIsAlignedAndTellsOfMore(t *testing.T) {
 inbox-assistant       user-delegated  active     productivity  gmail         gmail.draft gmail.read  1m30s ago
 support-triage-agent  autonomous      suspended  -             -             -                       2026-04-01 00:00Z
 `, got.out)
-	require.Equal(t, "there are more: --after support-triage-agent, or --all\n", got.err)
+	require.Equal(t, "more results are available: use --after support-triage-agent or --all\n", got.err)
 }
 
 func TestObjectIsDrawnLineByLine(t *testing.T) {

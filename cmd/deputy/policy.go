@@ -15,77 +15,47 @@ import (
 )
 
 func (a *app) policyCommand() *cobra.Command {
-	return group(&cobra.Command{
-		Use:     "policy",
-		Aliases: []string{"policies"},
-		Short:   "Policies: what agents must not do, in Cedar",
-	},
-		a.policyList(), a.policyGet(), conditional(a.policyPut()), conditional(a.policyMode()), conditional(a.policyDelete()), a.policyApply(),
-		a.policyHits(), a.policySimulate(), a.policyTest(), a.policySchema(), a.policyInstallDefaults(), a.policyUpgradeDefaults(),
+	r := resource{app: a, path: "policy", noun: "policy", idName: "POLICY", sample: "no-night-shifts", idsFrom: "/api/v1/policies"}
+	return group(&cobra.Command{Use: "policy", Aliases: []string{"policies"}, Short: "Manage the Cedar policies that restrict agents"},
+		r.list("List policies", "", a.listPolicies),
+		conditional(r.item("delete", "Delete a policy", "", func(in *input) (any, error) {
+			return in.client.DeletePolicy(in.ctx, in.id, 0)
+		})),
+		a.policyGet(r), conditional(a.policyPut(r)), conditional(policyMode(r)), a.policyApply(r),
+		a.policyHits(r), a.policySimulate(r), a.policyTest(), a.policySchema(), a.policyInstallDefaults(r), a.policyUpgradeDefaults(r),
 	)
 }
 
-func (a *app) completePolicies() cobra.CompletionFunc {
-	return a.complete(func(ctx context.Context, c *client.Client) ([]string, error) {
-		p, err := c.Policies(ctx, client.List{})
-		if err != nil {
-			return nil, err
-		}
-		names := make([]string, len(p.Items))
-		for i := range p.Items {
-			names[i] = p.Items[i].ID
-		}
-		return names, nil
-	})
-}
-
-func (a *app) policyList() *cobra.Command {
-	var l listing
-	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List policies",
-		Example: "  deputy policy list",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			p, err := read(ctx, &l, c.Policies)
-			if err != nil {
-				return err
-			}
-			err = showPage(a, p, "POLICY MODE VERSION CHANGED DESCRIPTION", func(s *sheet, r *wire.Policy) {
-				s.row(r.ID, string(r.Mode), fmt.Sprint(r.Version), s.when(r.UpdatedAt), brief(r.Description))
-			})
+func (a *app) listPolicies(in *input) (any, error) {
+	get := func(ctx context.Context, l client.List) (*client.Page[wire.Policy], error) {
+		p, err := in.client.Policies(ctx, l)
+		if err == nil {
 			for i := range p.Items {
 				a.noteNewer(&p.Items[i])
 			}
-			return err
-		}),
+		}
+		return p, err
 	}
-	l.flags(cmd)
-	return cmd
+	return list(in, get, "POLICY MODE VERSION CHANGED DESCRIPTION", func(s *sheet, p *wire.Policy) {
+		s.row(p.ID, string(p.Mode), fmt.Sprint(p.Version), s.when(p.UpdatedAt), brief(p.Description))
+	})
 }
 
-func (a *app) policyGet() *cobra.Command {
+func (a *app) policyGet(r resource) *cobra.Command {
 	var text bool
-	cmd := &cobra.Command{
-		Use:               "get POLICY",
-		Short:             "Show a policy",
-		Example:           "  deputy policy get max-two-hops\n  deputy policy get max-two-hops --text > max-two-hops.cedar",
-		Args:              exactly("the policy's id"),
-		ValidArgsFunction: a.completePolicies(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			p, err := c.Policy(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			if text {
-				_, err := fmt.Fprintln(a.out, p.Text)
-				return err
-			}
-			a.noteNewer(p)
-			return a.showPolicy(p)
-		}),
-	}
-	cmd.Flags().BoolVar(&text, "text", false, "nothing but its text, as it is put into a file")
+	cmd := r.item("get", "Show a policy", "\n--text > no-night-shifts.cedar", func(in *input) (any, error) {
+		p, err := in.client.Policy(in.ctx, in.id)
+		if err != nil {
+			return nil, err
+		}
+		if text {
+			_, err := fmt.Fprintln(a.out, p.Text)
+			return nil, err
+		}
+		a.noteNewer(p)
+		return p, nil
+	})
+	cmd.Flags().BoolVar(&text, "text", false, "print only the Cedar text")
 	return cmd
 }
 
@@ -106,25 +76,6 @@ func (a *app) showPolicy(p *wire.Policy) error {
 	return err
 }
 
-// modeFlag is --mode of a command that may leave it as it is.
-func modeFlag(cmd *cobra.Command, mode *string, absent string) {
-	cmd.Flags().StringVar(mode, "mode", "", "enforce, monitor or off ("+absent+")")
-	mustComplete(cmd.RegisterFlagCompletionFunc("mode", cobra.FixedCompletions(policyModes(), cobra.ShellCompDirectiveNoFileComp)))
-	before(cmd, func() error {
-		if *mode == "" {
-			return nil
-		}
-		return checkMode(*mode, "--mode")
-	})
-}
-
-func policyModes() (modes []string) {
-	for _, m := range identity.PolicyModes() {
-		modes = append(modes, string(m))
-	}
-	return modes
-}
-
 func checkMode(mode, what string) error {
 	if identity.ValidPolicyMode(identity.PolicyMode(mode)) != nil {
 		return usagef("%s is %q; it must be enforce, monitor or off", what, mode)
@@ -132,40 +83,31 @@ func checkMode(mode, what string) error {
 	return nil
 }
 
-func (a *app) policyPut() *cobra.Command {
+func (a *app) policyPut(r resource) (cmd *cobra.Command) {
 	var file, mode, description string
-	cmd := &cobra.Command{
-		Use:               "put POLICY -f FILE",
-		Short:             "Make a policy of a file, or replace one",
-		Example:           "  deputy policy put no-night-shifts -f no-night-shifts.cedar --mode monitor",
-		Args:              exactly("the policy's id"),
-		ValidArgsFunction: a.completePolicies(),
-	}
-	cmd.RunE = a.does(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd = r.item("put", "Create or replace a policy from a file", "-f no-night-shifts.cedar --mode monitor", func(in *input) (any, error) {
+		if err := checkMode(mode, "--mode"); mode != "" && err != nil {
+			return nil, err
+		}
 		text, err := a.readPolicy(file)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		r := wire.PolicyRequest{ID: args[0], Text: text, Mode: identity.PolicyMode(mode), Description: description}
-		current, err := policyOrNone(ctx, c, args[0])
+		current, err := policyOrNone(in.ctx, in.client, in.id)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if current != nil && !cmd.Flags().Changed("description") {
-			r.Description = current.Description
+			description = current.Description
 		}
-		p, err := put(ctx, c, r, current)
-		if err != nil {
-			return err
-		}
-		return a.showPolicy(p)
+		return put(in.ctx, in.client, wire.PolicyRequest{ID: in.id, Text: text, Mode: identity.PolicyMode(mode), Description: description}, current)
 	})
-	cmd.Flags().StringVarP(&file, "file", "f", "", "file with its text in Cedar, or - for standard input")
-	if err := cmd.MarkFlagRequired("file"); err != nil {
-		panic("BUG: " + err.Error())
-	}
-	cmd.Flags().StringVar(&description, "description", "", "what it is for")
-	modeFlag(cmd, &mode, "default as it was, and enforce for a new one")
+	cmd.Use += " -f FILE"
+	cmd.Flags().StringVarP(&file, "file", "f", "", "file with the Cedar text (- for standard input)")
+	cmd.Flags().StringVar(&description, "description", "", "description of the policy")
+	cmd.Flags().StringVar(&mode, "mode", "", "enforce, monitor or off (default: unchanged, or enforce for a new policy)")
+	mustComplete(cmd.MarkFlagRequired("file"))
+	completeWith(cmd, "mode", asStrings(identity.PolicyModes())...)
 	return cmd
 }
 
@@ -187,77 +129,47 @@ func put(ctx context.Context, c *client.Client, r wire.PolicyRequest, current *w
 	return c.ReplacePolicy(ctx, r, current.Revision)
 }
 
-func (a *app) policyMode() *cobra.Command {
-	return &cobra.Command{
-		Use:     "mode POLICY enforce|monitor|off",
-		Short:   "Enforce a policy, only count what it would deny, or turn it off",
-		Example: "  deputy policy mode corporate-network monitor",
-		Args: func(_ *cobra.Command, args []string) error {
-			if err := exactly("the policy's id", "the mode")(nil, args); err != nil {
-				return err
-			}
-			return checkMode(args[1], "the mode")
-		},
-		ValidArgsFunction: a.completePolicies(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			p, err := c.SetPolicyMode(ctx, args[0], identity.PolicyMode(args[1]))
-			if err != nil {
-				return err
-			}
-			return a.showPolicy(p)
-		}),
-	}
+func policyMode(r resource) *cobra.Command {
+	cmd := r.item("mode", "Enforce a policy, only count what it would deny, or turn it off", "monitor", func(in *input) (any, error) {
+		if err := checkMode(in.args[1], "the mode"); err != nil {
+			return nil, err
+		}
+		return in.client.SetPolicyMode(in.ctx, in.id, identity.PolicyMode(in.args[1]))
+	})
+	cmd.Use += " enforce|monitor|off"
+	cmd.Args = exactly(r.argument(), "the mode")
+	return cmd
 }
 
-func (a *app) policyDelete() *cobra.Command {
-	return &cobra.Command{
-		Use:               "delete POLICY",
-		Short:             "Delete a policy",
-		Example:           "  deputy policy delete no-night-shifts",
-		Args:              exactly("the policy's id"),
-		ValidArgsFunction: a.completePolicies(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			deleted, err := c.DeletePolicy(ctx, args[0], 0)
-			if err != nil {
-				return err
-			}
-			return a.showDeleted(deleted, &stopFlags{})
-		}),
-	}
+func (a *app) policyHits(r resource) *cobra.Command {
+	cmd := r.command("hits [POLICY]", "Count enforced and monitored denials since the nodes started", "\ncorporate-network", func(in *input) (any, error) {
+		if len(in.args) == 0 {
+			return a.allPolicyHits(in)
+		}
+		hits, err := in.client.PolicyHits(in.ctx, in.id)
+		if err != nil {
+			return nil, err
+		}
+		defer a.noteHitsNodes(hits.Nodes)
+		return nil, a.show(hits, func(s *sheet) { s.policyHits(hits) })
+	})
+	cmd.Args = cobra.MaximumNArgs(1)
+	cmd.ValidArgsFunction = r.completeIDs
+	return cmd
 }
 
-func (a *app) policyHits() *cobra.Command {
-	return &cobra.Command{
-		Use:               "hits [POLICY]",
-		Short:             "What policies have denied, or in mode monitor would have, since the nodes were started",
-		Example:           "  deputy policy hits\n  deputy policy hits corporate-network",
-		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: a.completePolicies(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			if len(args) == 0 {
-				list, err := c.AllPolicyHits(ctx)
-				if err != nil {
-					return err
-				}
-				err = a.show(list, func(s *sheet) {
-					s.row("POLICY", "MODE", "DENIED", "WOULD HAVE DENIED", "AGENTS")
-					for i := range list.Policies {
-						p := &list.Policies[i]
-						s.row(p.PolicyID, string(p.Mode), fmt.Sprint(p.Denied), fmt.Sprint(p.Monitored), fmt.Sprint(p.Agents))
-					}
-				})
-				a.noteHitsNodes(list.Nodes)
-				return err
-			}
-			hits, err := c.PolicyHits(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			err = a.show(hits, func(s *sheet) { s.policyHits(hits) })
-			a.noteHitsNodes(hits.Nodes)
-			return err
-		}),
+func (a *app) allPolicyHits(in *input) (any, error) {
+	all, err := in.client.AllPolicyHits(in.ctx)
+	if err != nil {
+		return nil, err
 	}
+	defer a.noteHitsNodes(all.Nodes)
+	return nil, a.show(all, func(s *sheet) {
+		s.row("POLICY", "MODE", "DENIED", "WOULD HAVE DENIED", "AGENTS")
+		for _, p := range all.Policies {
+			s.row(p.PolicyID, string(p.Mode), fmt.Sprint(p.Denied), fmt.Sprint(p.Monitored), fmt.Sprint(p.Agents))
+		}
+	})
 }
 
 func (s *sheet) policyHits(hits *wire.PolicyHits) {
@@ -284,7 +196,7 @@ func (s *sheet) policyHits(hits *wire.PolicyHits) {
 func (a *app) noteHitsNodes(nodes []wire.HitsNode) {
 	for _, n := range nodes {
 		if !n.Replied {
-			a.note("warning: what %s has counted is missing: %s", n.ID, n.Error)
+			a.note("warning: the counts of %s are missing: %s", n.ID, n.Error)
 		}
 	}
 }
@@ -292,7 +204,7 @@ func (a *app) noteHitsNodes(nodes []wire.HitsNode) {
 func (a *app) policySchema() *cobra.Command {
 	return &cobra.Command{
 		Use:     "schema",
-		Short:   "Print what policies may speak about, as Cedar writes a schema",
+		Short:   "Print the Cedar schema for policies",
 		Example: "  deputy policy schema > deputy.cedarschema",
 		Args:    exactly(),
 		RunE: func(*cobra.Command, []string) error {
@@ -302,38 +214,33 @@ func (a *app) policySchema() *cobra.Command {
 	}
 }
 
-func (a *app) policyInstallDefaults() *cobra.Command {
-	return &cobra.Command{
-		Use:     "install-defaults",
-		Short:   "Make those of the policies that come along which are not there",
-		Long:    "Make those of the policies that come along which are not there. A new cluster has them; one from before policies,\nor where they were deleted, gets them back. What is there stays as it is.",
-		Example: "  deputy policy install-defaults",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			made := []*wire.Policy{}
-			for _, p := range policy.Shipped() {
-				current, err := policyOrNone(ctx, c, p.ID)
-				if err != nil {
-					return err
-				}
-				if current != nil {
-					a.note("%s is there already, in mode %s", current.ID, current.Mode)
-					continue
-				}
-				one, err := c.CreatePolicy(ctx, wire.PolicyRequest{ID: p.ID, Text: p.Text, Mode: p.Mode, Description: p.Description})
-				if err != nil {
-					return fmt.Errorf("policy %s: %w", p.ID, err)
-				}
-				made = append(made, one)
+func (a *app) policyInstallDefaults(r resource) *cobra.Command {
+	cmd := r.command("install-defaults", "Create the default policies that are missing", "", func(in *input) (any, error) {
+		created := []*wire.Policy{}
+		for _, p := range policy.Shipped() {
+			current, err := policyOrNone(in.ctx, in.client, p.ID)
+			if err != nil {
+				return nil, err
 			}
-			return a.show(made, func(s *sheet) {
-				s.row("MADE", "MODE", "DESCRIPTION")
-				for _, p := range made {
-					s.row(p.ID, string(p.Mode), p.Description)
-				}
-			})
-		}),
-	}
+			if current != nil {
+				a.note("%s already exists, in mode %s", current.ID, current.Mode)
+				continue
+			}
+			one, err := in.client.CreatePolicy(in.ctx, wire.PolicyRequest{ID: p.ID, Text: p.Text, Mode: p.Mode, Description: p.Description})
+			if err != nil {
+				return nil, fmt.Errorf("policy %s: %w", p.ID, err)
+			}
+			created = append(created, one)
+		}
+		return nil, a.show(created, func(s *sheet) {
+			s.row("CREATED", "MODE", "DESCRIPTION")
+			for _, p := range created {
+				s.row(p.ID, string(p.Mode), p.Description)
+			}
+		})
+	})
+	cmd.Long = cmd.Short + ". A new cluster already has them. Existing policies are not changed."
+	return cmd
 }
 
 // newerText is what a policy would be with the text that it comes along with today, nil where it has that or one of its own.
@@ -351,28 +258,21 @@ func (a *app) noteNewer(p *wire.Policy) {
 	}
 }
 
-func (a *app) policyUpgradeDefaults() *cobra.Command {
+func (a *app) policyUpgradeDefaults(r resource) *cobra.Command {
 	var approval changeApproval
-	cmd := &cobra.Command{
-		Use:   "upgrade-defaults",
-		Short: "Replace texts of earlier releases by those that policies come along with today",
-		Long: `Replace texts of earlier releases by those that policies come along with today. A policy whose text somebody has
-changed stays as it is, and so do all modes. What would change is shown first.`,
-		Example: "  deputy policy upgrade-defaults --dry-run\n  deputy policy upgrade-defaults --yes",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			changes := []policyChange{}
-			for p, err := range client.All(ctx, client.List{}, c.Policies) {
-				if err != nil {
-					return err
-				}
-				if newer := newerText(&p); newer != nil {
-					changes = append(changes, newer.change(&p))
-				}
+	cmd := r.command("upgrade-defaults", "Update the default policies to the texts of this release", "--dry-run\n--yes", func(in *input) (any, error) {
+		changes := []policyChange{}
+		for p, err := range client.All(in.ctx, client.List{}, in.client.Policies) {
+			if err != nil {
+				return nil, err
 			}
-			return a.changePolicies(ctx, c, changes, approval)
-		}),
-	}
+			if newer := newerText(&p); newer != nil {
+				changes = append(changes, newer.change(&p))
+			}
+		}
+		return nil, a.changePolicies(in.ctx, in.client, changes, approval)
+	})
+	cmd.Long = cmd.Short + ". The command keeps edited texts and all modes.\nIt shows the changes before it applies them."
 	approval.add(cmd)
 	return cmd
 }

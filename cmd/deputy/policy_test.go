@@ -102,7 +102,7 @@ func TestDraftsAreReplayedFromTheCommandLine(t *testing.T) {
 	writeFiles(t, map[string]string{"no-assigning.cedar": noDeleting, "bad.cedar": "forbid"})
 	shown := deputy(t, "", "policy", "simulate", "--file", "no-assigning.cedar", "--since", "2020-01-01T00:00:00Z")
 	require.Equal(t, exitDone, shown.code, shown.err)
-	require.Regexp(t, `Would break +1, of which 0 could be approved`, shown.out)
+	require.Regexp(t, `Would break +1, including 0 that a human could approve`, shown.out)
 	require.Regexp(t, `support-triage-agent +1 +0 +0`, shown.out)
 	require.Regexp(t, `no-assigning +1 +0 +0`, shown.out)
 	require.Contains(t, shown.out, "Nobody deletes tickets")
@@ -130,7 +130,7 @@ func TestPolicyFilesAreCheckedBeforeAnybodyIsAsked(t *testing.T) {
 	require.Equal(t, exitFailed, bad.code)
 	require.Contains(t, bad.err, "bad/typo.cedar")
 	require.Contains(t, bad.err, `did you mean "chain_depth"?`)
-	for folder, says := range map[string]string{"empty": ".cedar", "stray": "no file b.cedar", "mode": "sometimes", "nowhere": "no such file"} {
+	for folder, says := range map[string]string{"empty": ".cedar", "stray": "b.cedar does not exist", "mode": "sometimes", "nowhere": "no such file"} {
 		got := deputy(t, "", "policy", "apply", "-f", folder, "--yes")
 		require.Equal(t, exitFailed, got.code, folder)
 		require.Contains(t, got.err, says, folder)

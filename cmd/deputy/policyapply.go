@@ -23,14 +23,14 @@ import (
 
 const (
 	cedarSuffix = ".cedar"
-	// policySettings is the file of a folder of policies that says what their texts do not.
+	// policySettings is the file that sets the modes and descriptions of a folder of policies.
 	policySettings = "policies.yaml"
 )
 
 // policyFile is a policy as a folder has it. What is empty stays as it is in the cluster.
 type policyFile struct {
-	ID          string
-	Text        string
+	ID          string `yaml:"-"`
+	Text        string `yaml:"-"`
 	Mode        string `yaml:"mode"`
 	Description string `yaml:"description"`
 }
@@ -57,14 +57,14 @@ func (a *app) readPolicies(path string) ([]policyFile, error) {
 		}
 	}
 	if len(paths) == 0 {
-		return nil, fmt.Errorf("%s holds no file that ends in %s", path, cedarSuffix)
+		return nil, fmt.Errorf("%s contains no file that ends in %s", path, cedarSuffix)
 	}
 	var files []policyFile
 	var wrong []error
 	for _, p := range paths {
 		id, isCedar := strings.CutSuffix(filepath.Base(p), cedarSuffix)
 		if !isCedar {
-			return nil, fmt.Errorf("%s does not end in %s; a policy's id is the rest of its file's name", p, cedarSuffix)
+			return nil, fmt.Errorf("%s does not end in %s; name the file after the policy, with that suffix", p, cedarSuffix)
 		}
 		f := settings[id]
 		delete(settings, id)
@@ -82,7 +82,7 @@ func (a *app) readPolicies(path string) ([]policyFile, error) {
 		files = append(files, f)
 	}
 	for id := range settings {
-		wrong = append(wrong, fmt.Errorf("%s speaks of %q, of which there is no file %s", policySettings, id, id+cedarSuffix))
+		wrong = append(wrong, fmt.Errorf("%s lists %q, but the file %s does not exist", policySettings, id, id+cedarSuffix))
 	}
 	return files, errors.Join(wrong...)
 }
@@ -95,20 +95,13 @@ func (a *app) readSettings(path string) (map[string]policyFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	var settings map[string]struct {
-		Mode        string `yaml:"mode"`
-		Description string `yaml:"description"`
-	}
+	var settings map[string]policyFile
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
 	if err := d.Decode(&settings); err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
-	out := make(map[string]policyFile, len(settings))
-	for id, s := range settings {
-		out[id] = policyFile{Mode: s.Mode, Description: s.Description}
-	}
-	return out, nil
+	return settings, nil
 }
 
 // policyChange is one thing that apply does.
@@ -128,48 +121,41 @@ const (
 	changeNone   = "none"
 )
 
-func (a *app) policyApply() *cobra.Command {
+func (a *app) policyApply(r resource) *cobra.Command {
+	const examples = "-f policies/ --dry-run\n-f policies/ --prune --yes"
 	var file string
 	var prune bool
 	var approval changeApproval
-	cmd := &cobra.Command{
-		Use:   "apply -f DIR",
-		Short: "Have the cluster's policies be those of a folder",
-		Long: `Have the cluster's policies be those of a folder: NAME.cedar is the text of policy NAME. Modes and descriptions
-stay as they are, and a new policy is enforced, but for what a file policies.yaml beside them says:
+	cmd := r.command("apply -f DIR", "Update the cluster's policies from a folder", examples, func(in *input) (any, error) {
+		files, err := a.readPolicies(file)
+		if err != nil {
+			return nil, err
+		}
+		changes, err := planPolicies(in.ctx, in.client, files, prune)
+		if err != nil {
+			return nil, err
+		}
+		return nil, a.changePolicies(in.ctx, in.client, changes, approval)
+	})
+	cmd.Long = `Update the cluster's policies from a folder. NAME.cedar contains the text of the policy NAME. Existing policies keep
+their mode and description, and new ones are enforced. A file policies.yaml in the folder can override both:
 
   no-night-shifts: {mode: monitor, description: Contractors' agents don't work at night}
 
-Every text is checked before anything is changed, and what would change is shown first.`,
-		Example: "  deputy policy apply -f policies/ --dry-run\n  deputy policy apply -f policies/ --prune --yes",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			files, err := a.readPolicies(file)
-			if err != nil {
-				return err
-			}
-			changes, err := planPolicies(ctx, c, files, prune)
-			if err != nil {
-				return err
-			}
-			return a.changePolicies(ctx, c, changes, approval)
-		}),
-	}
+The command validates all texts and shows the changes before it applies any.`
 	cmd.Flags().StringVarP(&file, "file", "f", "", "folder with files NAME"+cedarSuffix+", or one such file")
-	if err := cmd.MarkFlagRequired("file"); err != nil {
-		panic("BUG: " + err.Error())
-	}
+	mustComplete(cmd.MarkFlagRequired("file"))
 	approval.add(cmd)
-	cmd.Flags().BoolVar(&prune, "prune", false, "also delete policies that the folder does not have")
+	cmd.Flags().BoolVar(&prune, "prune", false, "also delete policies that are not in the folder")
 	return cmd
 }
 
-// changeApproval says whether changes are made, and whether somebody is asked before.
+// changeApproval selects whether changes are applied, and whether the user confirms them.
 type changeApproval struct{ dryRun, yes bool }
 
 func (f *changeApproval) add(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "change nothing; show what would change")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "don't ask before changing anything")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the changes without applying them")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "apply the changes without confirmation")
 }
 
 // changePolicies shows what would change, and changes it.
@@ -182,14 +168,14 @@ func (a *app) changePolicies(ctx context.Context, c *client.Client, changes []po
 		return nil
 	}
 	if !approval.yes && !a.agreed(len(changes)) {
-		return errors.New("nothing was changed; --yes asks nothing")
+		return errors.New("nothing was changed; use --yes to skip the confirmation")
 	}
 	for i := range changes {
 		if err := changes[i].apply(ctx, c); err != nil {
 			return fmt.Errorf("policy %s, after %d of %d changes: %w", changes[i].PolicyID, i, len(changes), err)
 		}
 	}
-	a.note("%d changed; in force at every node from index %d on", len(changes), c.Index())
+	a.note("%d changed; every node applies the changes from index %d", len(changes), c.Index())
 	return nil
 }
 
@@ -288,7 +274,7 @@ func (a *app) showChanges(changes []policyChange) error {
 	return nil
 }
 
-// writeLines writes text of several lines, none of which may steer the terminal.
+// writeLines writes several lines without terminal control characters.
 func (a *app) writeLines(text string) error {
 	for line := range strings.Lines(text) {
 		if _, err := fmt.Fprintln(a.out, printableCode(strings.TrimRight(line, "\r\n"))); err != nil {
@@ -304,7 +290,7 @@ func printableCode(line string) string { return printable(strings.ReplaceAll(lin
 // diffLines bounds the lines that are compared one by one: what it takes grows with their square.
 const diffLines = 2000
 
-// diff tells the lines that two texts do not have in common, and those around them that they do: all of it, as a policy
+// diff reports the lines that two texts do not have in common, and those around them that they do: all of it, as a policy
 // is short.
 func diff(before, after string) (out []string) {
 	x, y := splitLines(before), splitLines(after)

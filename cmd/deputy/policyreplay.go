@@ -22,14 +22,14 @@ func (a *app) drafts(path string) (list []wire.PolicyRequest, err error) {
 	return list, err
 }
 
-// replayDrafts tells whom drafts would break.
+// replayDrafts reports the recorded requests that drafts would decide differently.
 func (a *app) replayDrafts(ctx context.Context, c *client.Client, f *simulateFlags, path string) error {
 	from, err := timeOrAgo("since", f.since, a.now())
 	if err != nil {
 		return err
 	}
 	if path == "" {
-		return usagef("which drafts are to be tried on the records? name them with --file or --policies")
+		return usagef("--since requires draft policies; pass them with --file or --policies")
 	}
 	drafts, err := a.drafts(path)
 	if err != nil {
@@ -39,33 +39,24 @@ func (a *app) replayDrafts(ctx context.Context, c *client.Client, f *simulateFla
 	if err != nil {
 		return err
 	}
-	if err := a.showReplay(r); err != nil {
-		return err
-	}
-	silent := map[string]string{}
-	for _, n := range r.Nodes {
-		if !n.Replied {
-			silent[n.ID] = n.Error
-		}
-	}
-	a.noteSilent(silent)
-	return nil
+	defer a.noteSilent(r.Nodes)
+	return a.showReplay(r)
 }
 
 func (a *app) showReplay(r *wire.Replay) error {
 	return a.show(r, func(s *sheet) {
 		s.field("Records", fmt.Sprintf("%d, from %s to %s", r.Records, s.when(r.From), s.when(r.To)))
 		s.field("As before", fmt.Sprintf("%d allowed, %d denied", r.Allowed, r.Denied))
-		s.field("Would break", fmt.Sprintf("%d, of which %d could be approved by a human", r.Breaks, r.ApprovalRequired))
-		s.field("Would be let through", fmt.Sprint(r.Frees))
-		s.field("Denied already", fmt.Sprintf("%d, by policies that came since", r.Stale))
+		s.field("Would break", fmt.Sprintf("%d, including %d that a human could approve", r.Breaks, r.ApprovalRequired))
+		s.field("Would be allowed", fmt.Sprint(r.Frees))
+		s.field("Denied already", fmt.Sprintf("%d, by policies that were added later", r.Stale))
 		s.field("Not replayed", fmt.Sprint(r.Skipped))
 		table := func(heading string, rows int, row func(int) []string) {
 			if rows == 0 {
 				return
 			}
 			s.gap()
-			s.row(heading, "WOULD BREAK", "COULD BE APPROVED", "WOULD BE LET THROUGH")
+			s.row(heading, "WOULD BREAK", "COULD BE APPROVED", "WOULD BE ALLOWED")
 			for i := range rows {
 				s.row(row(i)...)
 			}
@@ -99,7 +90,7 @@ func (a *app) showReplay(r *wire.Replay) error {
 		}
 		if len(r.Reasons) > 0 {
 			s.gap()
-			s.row("NOT REPLAYED", "RECORDS", "SUCH AS", "BECAUSE")
+			s.row("NOT REPLAYED", "RECORDS", "EXAMPLES", "BECAUSE")
 			for _, x := range r.Reasons {
 				s.row(x.Reason, fmt.Sprint(x.Count), joined(x.Records), x.Detail)
 			}

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/deputy-id/deputy/api/wire"
-	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
 	"github.com/deputy-id/deputy/policy/policytest"
@@ -19,23 +18,19 @@ func (a *app) policyTest() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "test FILE...",
-		Short: "Hold policies to files of cases, without a node",
-		Long: `Hold policies to files of cases, by the code that decides at a node, and without one. The policies are those of a
-folder, where --policies names one, all of them enforced but for what its policies.yaml says; or else those that come
-along. docs/policies.md describes the files.`,
+		Short: "Run test cases against policies, without a cluster",
+		Long: `Run test cases against policies, with the same code that a node uses. The command tests the default policies, or
+those in the folder of --policies. It enforces each policy in the folder unless policies.yaml sets another mode.
+docs/policies.md describes the format of the cases.`,
 		Example: "  deputy policy test cases.yaml --policies policies/",
 		Args:    cobra.MinimumNArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			if err := a.checkFormat(); err != nil {
-				return err
-			}
-			a.started = true
+		RunE: a.local(func(_ context.Context, args []string) error {
 			set, err := a.policiesToTest(dir)
 			if err != nil {
 				return err
 			}
 			return a.testPolicies(set, args)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&dir, "policies", "", "folder with files NAME"+cedarSuffix+", or one such file")
 	return cmd
@@ -111,7 +106,6 @@ func (a *app) testPolicies(set *policy.Set, paths []string) error {
 
 type simulateFlags struct {
 	request  wire.SimulateRequest
-	scopes   []string
 	tool     wire.SimulatedTool
 	policies string
 	at       string
@@ -119,53 +113,44 @@ type simulateFlags struct {
 	examples int
 }
 
-func (a *app) policySimulate() *cobra.Command {
+func (a *app) policySimulate(policies resource) *cobra.Command {
+	const examples = `--agent inbox-assistant --principal user@example.com --scope gmail.send
+--agent support-triage-agent --source-ip 192.0.2.7 --policies policies/
+--agent bookkeeper --tool payments.send --application ledger
+--file no-night-shifts.cedar --since 24h`
 	var f simulateFlags
-	var b body
-	cmd := &cobra.Command{
-		Use:   "simulate --agent AGENT | simulate -f FILE | simulate -f DRAFT.cedar --since 24h",
-		Short: "Tell what would come of a request, or whom drafts would break",
-		Long: `Tell what would come of a request, also with policies that are only drafts. With --since, what the audit trail has
-recorded from then on is decided again with the drafts: who would break is told by agent, scope and policy, with examples.`,
-		Example: `  deputy policy simulate --agent inbox-assistant --principal user@company.com --scope gmail.send
-  deputy policy simulate --agent support-triage-agent --source-ip 192.0.2.7 --policies policies/
-  deputy policy simulate --agent bookkeeper --tool payments.send --application ledger
-  deputy policy simulate --file no-night-shifts.cedar --since 24h`,
-		Args: exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			if f.since != "" {
-				return a.replayDrafts(ctx, c, &f, cmp.Or(b.file, f.policies))
-			}
-			request, err := b.or(a, func() (any, error) { return f.make(a) })
-			if err != nil {
-				return err
-			}
-			s, err := c.Simulate(ctx, request)
-			if err != nil {
-				return err
-			}
-			return a.showSimulation(s)
-		}),
-	}
+	var body form
+	simulate := body.submit(a, func() (any, error) { return f.make(a) }, func(in *input) (any, error) {
+		return in.client.Simulate(in.ctx, in.body)
+	})
+	cmd := policies.command("simulate", "Simulate a request, or test draft policies against the audit trail", examples, func(in *input) (any, error) {
+		if f.since != "" {
+			return nil, a.replayDrafts(in.ctx, in.client, &f, cmp.Or(body.file, f.policies))
+		}
+		return simulate(in)
+	})
+	cmd.Use += " --agent AGENT | simulate -f FILE | simulate -f DRAFT.cedar --since 24h"
+	cmd.Long = `Show the decision for a request, optionally with draft policies. With --since, the command evaluates recorded requests
+again with the drafts. It reports the changed decisions by agent, scope and policy, with examples.`
 	flags, r := cmd.Flags(), &f.request
-	flags.StringVar(&r.AgentID, "agent", "", "the agent that asks")
-	flags.StringVar(&r.PrincipalUserID, "principal", "", "the user it acts for; absent: nobody")
-	namesVar(flags, &f.scopes, "scope", "a scope that it asks for (repeatable; default the agent's own)")
-	flags.StringArrayVar(&r.Audience, "audience", nil, "an application that the session is for (repeatable)")
-	flags.StringVar(&r.TriggerReason, "reason", "", "what set it off")
-	flags.Int64Var(&r.MaxDuration, "seconds", 0, "the longest session that it asks for")
-	flags.BoolVar(&r.Lends, "lends", false, "as for a runtime, which lends in the principal's name where there is no delegation")
-	flags.StringArrayVar(&r.Chain, "after", nil, "an agent before it in the chain (repeatable, the first one first)")
-	flags.StringVar(&f.tool.Name, "tool", "", "a tool that it calls, of --application")
-	flags.StringVar(&f.tool.ApplicationID, "application", "", "whose tool it is")
-	flags.StringVar(&f.tool.RequiredScope, "required-scope", "", "the scope that the tool needs")
-	flags.StringVar(&r.SourceIP, "source-ip", "", "the address that it asks from; absent: none is known")
-	flags.StringVar(&f.at, "time", "", "when it asks, in RFC 3339; absent: now")
-	flags.BoolVar(&r.Approved, "approved", false, "as if a human had approved it")
-	flags.StringVar(&f.policies, "policies", "", "folder with drafts NAME"+cedarSuffix+", or one such file")
-	flags.StringVar(&f.since, "since", "", "replay the audit trail from then on: a time, or how long ago, such as 24h; --file or --policies has the drafts")
-	flags.IntVar(&f.examples, "examples", wire.DefaultReplayedShown, "with --since: how many records to show")
-	b.flag(cmd, "agent", "policies")
+	body.flag(&r.AgentID, "agent", "agent that makes the request")
+	body.flag(&f.policies, "policies", "folder with drafts NAME"+cedarSuffix+", or one such file")
+	body.attach(cmd)
+	flags.StringVar(&r.PrincipalUserID, "principal", "", "user that the agent acts for (default: none)")
+	flags.Var((*scopesValue)(&r.RequestedScopes), "scope", "scope to request (repeatable; default: the agent's scopes)")
+	flags.StringArrayVar(&r.Audience, "audience", nil, "application that the agent will call (repeatable)")
+	flags.StringVar(&r.TriggerReason, "reason", "", triggerUsage)
+	flags.Int64Var(&r.MaxDuration, "seconds", 0, "requested duration of the session, in seconds")
+	flags.BoolVar(&r.Lends, "lends", false, "simulate a runtime, which creates a missing delegation for the principal")
+	flags.StringArrayVar(&r.Chain, "after", nil, "earlier agent in the chain (repeatable, in chain order)")
+	flags.StringVar(&f.tool.Name, "tool", "", "tool that the agent calls; requires --application")
+	flags.StringVar(&f.tool.ApplicationID, "application", "", "application that owns the tool")
+	flags.StringVar(&f.tool.RequiredScope, "required-scope", "", "scope that the tool requires")
+	flags.StringVar(&r.SourceIP, "source-ip", "", "source address of the request (default: unknown)")
+	flags.StringVar(&f.at, "time", "", "time of the request, in RFC 3339 (default: now)")
+	flags.BoolVar(&r.Approved, "approved", false, "assume that a human approved the request")
+	flags.StringVar(&f.since, "since", "", "replay the audit trail from this time or age, such as 24h, with the drafts of --file or --policies")
+	flags.IntVar(&f.examples, "examples", wire.DefaultReplayedShown, "number of example records for --since")
 	cmd.MarkFlagsOneRequired("agent", "file", "since")
 	for _, single := range []string{"principal", "scope", "audience", "reason", "seconds", "lends", "after", "tool", "source-ip", "time", "approved"} {
 		cmd.MarkFlagsMutuallyExclusive("since", single)
@@ -180,16 +165,12 @@ recorded from then on is decided again with the drafts: who would break is told 
 		return nil
 	})
 	cmd.MarkFlagsRequiredTogether("tool", "application")
-	mustComplete(cmd.RegisterFlagCompletionFunc("agent", a.completeAgents()))
 	return cmd
 }
 
 func (f *simulateFlags) make(a *app) (any, error) {
 	r := &f.request
 	var err error
-	if r.RequestedScopes, err = scopes(f.scopes); err != nil {
-		return nil, err
-	}
 	if f.tool.Name != "" {
 		r.Tool = &f.tool
 	}
@@ -219,7 +200,7 @@ func (a *app) showSimulation(x *wire.Simulation) error {
 		if n := x.Session; n != nil {
 			s.field("Scopes", string(n.Scopes))
 			s.field("Audience", joined(n.Audience))
-			s.field("Lasts", secondsText(n.ExpiresIn))
+			s.field("Duration", secondsText(n.ExpiresIn))
 		}
 		s.gap()
 		s.row("RULE OR POLICY", "MODE", "OUTCOME", "DETAIL")

@@ -58,6 +58,17 @@ func TestCommandsSayWhatTheAPIUnderstands(t *testing.T) {
 		{[]string{"agent", "delete", "a-1", "--reason", "old"}, "DELETE /api/v1/agents/a-1?reason=old", ""},
 		{[]string{"agent", "delete", "a-1", "--if-revision", "7"}, "DELETE /api/v1/agents/a-1?if_revision=7", ""},
 		{[]string{"application", "update", "z", "--description", "d", "--if-revision", "7"}, "PATCH /api/v1/applications/z?if_revision=7", `{"description":"d"}`},
+		{[]string{"application", "update", "z", "--signing-alg", "ES256", "--force", "--if-revision", "7"}, "PATCH /api/v1/applications/z?force=true&if_revision=7", `{"signing_alg":"ES256"}`},
+		{
+			[]string{"application", "update", "z", "--audience", "https://z", "--scope", "", "--tag", "a,b", "--hashed-handles=false"},
+			"PATCH /api/v1/applications/z",
+			`{"audience":"https://z","scopes":[],"tags":["a","b"],"hashed_handles":false}`,
+		},
+		{
+			[]string{"agent", "update", "a-1", "--owner-group", "o", "--type", "scheduled", "--group", "a,b", "--label", "k=v", "--max-session", "1500ms"},
+			"PATCH /api/v1/agents/a-1",
+			`{"profile":{"owner_group":"o","agent_type":"scheduled"},"groups":["a,b"],"labels":{"k":"v"},"max_session_duration_seconds":2}`,
+		},
 		{[]string{"trusted-issuer", "remove", "iss_1", "--if-revision", "7"}, "DELETE /api/v1/trusted-issuers/iss_1?if_revision=7", ""},
 		{[]string{"cluster", "settings", "set", "--lease", "2s", "--if-revision", "7"}, "PATCH /api/v1/settings?if_revision=7", `{"lease_milliseconds":2000}`},
 		{[]string{"agent", "suspend", "a-1", "--reason", "INC"}, "POST /api/v1/agents/a-1/lifecycle/suspend", `{"reason":"INC"}`},
@@ -229,10 +240,10 @@ func TestUnknownRevocationIsDoubted(t *testing.T) {
 	})
 	got := deputy(t, "", "session", "end", "ses_1")
 	require.Equal(t, exitDone, got.code)
-	require.Contains(t, got.err, "'deputy session get ses_1' tells whether one does")
+	require.Contains(t, got.err, "'deputy session get ses_1' shows whether it does")
 	got = deputy(t, "", "revocation", "create", "--delegation", "dlg_1")
 	require.Equal(t, exitDone, got.code)
-	require.Contains(t, got.err, "no node has seen that id; it is revoked all the same, but check the spelling")
+	require.Contains(t, got.err, "no node knows this id; it was revoked anyway, but check the spelling")
 }
 
 func TestConfigurationErrorNamesItsLine(t *testing.T) {
@@ -306,8 +317,8 @@ func TestBulkLinesAreReadStrictly(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"agent":{}` + "\n":                   "line 1 is not an object",
 		`{"agents":{}}`:                        "line 1 is not an object",
-		"\n" + `{"agent":{},"principal":{}}`:   "line 2 holds 2 of",
-		`{}`:                                   "line 1 holds 0 of",
+		"\n" + `{"agent":{},"principal":{}}`:   "line 2 contains 2 of",
+		`{}`:                                   "line 1 contains 0 of",
 		`"` + strings.Repeat("x", 2<<20) + `"`: "token too long",
 	} {
 		got := deputy(t, text, "bulk", "load", "-")

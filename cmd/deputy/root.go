@@ -30,7 +30,7 @@ const (
 	exitUnreachable = 3
 )
 
-// Environment of the command line. A token has no flag: what stands on a command line is read by every user
+// Environment of the command line. A token has no flag: a command line is visible to every user
 // of the machine.
 const (
 	envAddress      = "DEPUTY_ADDR"
@@ -57,11 +57,16 @@ type app struct {
 	// unanswered is what to do about a command whose answer does not come in time.
 	unanswered string
 
+	page      client.List
+	allPages  bool
+	stop      stopFlags // set if the running command revokes something
+	connected *client.Client
+
 	anonymous bool // no API token is at hand
 	started   bool // the command line was understood, so that what fails from here on is not its usage
 }
 
-// run is the whole program but for the process around it.
+// run is the whole program except for the process around it.
 func run(args []string, in io.Reader, out, errOut io.Writer) int {
 	a := &app{in: in, out: out, err: errOut, now: time.Now}
 	// Notify also undoes the ignored SIGINT that a shell without job control gives to background processes.
@@ -70,30 +75,35 @@ func run(args []string, in io.Reader, out, errOut io.Writer) int {
 	return a.run(ctx, args)
 }
 
+// run executes a command line, prints its error and returns the exit code.
 func (a *app) run(ctx context.Context, args []string) int {
+	err := a.execute(ctx, args)
+	if err != nil {
+		a.printError(err)
+	}
+	return a.exitCode(err)
+}
+
+func (a *app) execute(ctx context.Context, args []string) error {
 	a.args = args
 	root := a.root()
 	root.SetArgs(args)
 	root.SetIn(a.in)
 	root.SetOut(a.out)
 	root.SetErr(a.err)
-	err := root.ExecuteContext(ctx)
-	if err != nil {
-		a.complain(err)
-	}
-	return a.exitCode(err)
+	return root.ExecuteContext(ctx)
 }
 
 func (a *app) root() *cobra.Command {
 	root := group(&cobra.Command{
 		Use:   "deputy",
 		Short: "Identity, delegation and revocation for AI agents",
-		Long: `Deputy gives AI agents an identity of their own, lets people lend them a slice of their authority
-for a while, and stops them when somebody says so.
+		Long: `Deputy gives each AI agent its own identity. Users delegate part of their authority to an agent
+for a limited time, and can revoke it at any moment.
 
-The commands ask the nodes in ` + envAddress + ` (several, separated by commas; the next one is asked where one
-can't answer) with the API token in ` + envToken + `. Where neither is set, a running 'deputy server --dev' of
-the same user is found by itself.
+Commands call the nodes in ` + envAddress + ` with the API token in ` + envToken + `. Separate addresses with commas;
+if one node fails, the command tries the next. Without these variables, commands use your running
+'deputy server --dev'.
 
 Exit codes: 0 done, 1 refused or failed, 2 usage, 3 no node could be reached.`,
 		Example: `  deputy server --dev
@@ -114,8 +124,10 @@ Exit codes: 0 done, 1 refused or failed, 2 usage, 3 no node could be reached.`,
 	flags := root.PersistentFlags()
 	flags.StringVarP(&a.output, "output", "o", formatTable, "output format: table, json or yaml")
 	flags.StringVar(&a.address, "addr", "", "addresses of nodes, separated by commas (default $"+envAddress+", then "+defaultAddress+")")
-	flags.DurationVar(&a.timeout, "timeout", 30*time.Second, "give up after this long, beyond what a command such as kill waits for by itself")
-	mustComplete(root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp)))
+	flags.DurationVar(&a.timeout, "timeout", 30*time.Second, "time limit of the command; waits such as --wait-timeout are added to it")
+	completeWith(root, "output", formats()...)
+	a.agents().completeFlags(root)
+	a.applications().completeFlags(root)
 	return root
 }
 
@@ -160,30 +172,59 @@ func (a *app) waits(cmd *cobra.Command, d time.Duration) {
 	})
 }
 
-// does makes the RunE of a command that asks the cluster.
-func (a *app) does(act func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+// runFunc is the type of cobra.Command.RunE.
+type runFunc = func(*cobra.Command, []string) error
+
+// local makes the RunE of a command that can work without a cluster.
+func (a *app) local(run func(ctx context.Context, args []string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := a.checkFormat(); err != nil {
 			return err
 		}
-		c, err := a.client()
-		if err != nil {
-			return err
-		}
 		a.started = true
-		ctx, cancel := context.WithTimeout(cmd.Context(), a.timeout+a.patience)
-		defer cancel()
-		return late(ctx, act(ctx, c, args), a.timeout+a.patience)
+		return run(cmd.Context(), args)
 	}
 }
 
-// client makes the client that flags, environment and a running dev server ask for, in that order.
+// remote makes the RunE of a command that calls the cluster within --timeout and prints the result.
+func (a *app) remote(act action) runFunc {
+	return a.local(func(ctx context.Context, args []string) error {
+		return a.call(ctx, func(ctx context.Context, c *client.Client) error {
+			in := &input{ctx: ctx, client: c, args: args, page: a.page, all: a.allPages}
+			if len(args) > 0 {
+				in.id = args[0]
+			}
+			result, err := act(in)
+			if err != nil {
+				return err
+			}
+			return a.print(result)
+		})
+	})
+}
+
+// call runs requests under one timeout. A command that runs for long calls it once per request.
+func (a *app) call(ctx context.Context, requests func(context.Context, *client.Client) error) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.timeout+a.patience)
+	defer cancel()
+	return late(ctx, requests(ctx, c), a.timeout+a.patience)
+}
+
+// client returns the client of this invocation. Flags, the environment and a running dev server configure it, in that order.
 func (a *app) client() (*client.Client, error) {
+	if a.connected != nil {
+		return a.connected, nil
+	}
 	o, err := a.clientOptions()
 	if err != nil {
-		return nil, err
+		return nil, &usageError{err.Error()}
 	}
-	return newClient(o)
+	a.connected, err = newClient(o)
+	return a.connected, err
 }
 
 // newClient makes one of options that came from the command line.
@@ -195,9 +236,9 @@ func newClient(o client.Options) (*client.Client, error) {
 	return c, nil
 }
 
-// clientOptions say which nodes to speak to, and by which token.
+// clientOptions returns the node addresses and the API token.
 func (a *app) clientOptions() (client.Options, error) {
-	addresses := a.addresses()
+	addresses := splitList(cmp.Or(a.address, os.Getenv(envAddress)))
 	token := os.Getenv(envToken)
 	if len(addresses) == 0 || token == "" {
 		dev, err := readDevAccess()
@@ -207,7 +248,7 @@ func (a *app) clientOptions() (client.Options, error) {
 		if len(addresses) == 0 && dev != nil {
 			addresses = []string{dev.Address}
 		}
-		// The dev server's token is only for the dev server: never show it to anybody else.
+		// The dev server's token is only for the dev server: never send it to another address.
 		if token == "" && dev != nil && len(addresses) == 1 && sameAddress(addresses[0], dev.Address) {
 			token = dev.Token
 		}
@@ -223,28 +264,20 @@ func (a *app) clientOptions() (client.Options, error) {
 	}, nil
 }
 
-func (a *app) addresses() []string {
-	list := a.address
-	if list == "" {
-		list = os.Getenv(envAddress)
-	}
-	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
-}
-
 func sameAddress(one, other string) bool {
 	a, errA := client.ParseAddress(one)
 	b, errB := client.ParseAddress(other)
 	return errA == nil && errB == nil && *a == *b
 }
 
-// usageError says that the command line was wrong.
+// usageError reports that the command line was wrong.
 type usageError struct{ message string }
 
 func (e *usageError) Error() string { return e.message }
 
 func usagef(format string, args ...any) error { return &usageError{fmt.Sprintf(format, args...)} }
 
-// lateError says that the time that a command has ran out.
+// lateError reports that a command timed out.
 type lateError struct {
 	error
 	within time.Duration
@@ -260,7 +293,7 @@ func (e *lateError) Error() string {
 
 func (e *lateError) Unwrap() error { return e.error }
 
-// late tells an answer that did not come while ctx lasted from a node that can't be reached, which may time out too.
+// late distinguishes an answer that did not come while ctx lasted from a node that can't be reached, which may time out too.
 func late(ctx context.Context, err error, within time.Duration) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.Is(err, context.DeadlineExceeded) {
 		return &lateError{err, within}
@@ -280,8 +313,8 @@ func (a *app) exitCode(err error) int {
 	return exitFailed
 }
 
-// complain says what is wrong and what to do next, in words for a person.
-func (a *app) complain(err error) {
+// printError prints the error and a hint at the next step.
+func (a *app) printError(err error) {
 	var refused *client.Error
 	var known *identity.Error
 	message, hint := err.Error(), ""
@@ -299,9 +332,9 @@ func (a *app) complain(err error) {
 		hint, fields = known.Hint, known.Fields
 		message = replaceEnd(err, known, known.Message)
 	case errors.As(err, new(*lateError)):
-		hint = cmp.Or(a.unanswered, "--timeout waits longer")
+		hint = cmp.Or(a.unanswered, "increase --timeout to wait longer")
 	case errors.As(err, new(*client.UnreachableError)):
-		hint = "is a node running there? `deputy server --dev` starts one; " + envAddress + " or --addr names others"
+		hint = "check the address in " + envAddress + " or --addr, or start a node with `deputy server --dev`"
 	case errors.Is(err, context.Canceled):
 		message = "interrupted"
 	}
@@ -339,17 +372,21 @@ func replaceEnd(err, inner error, words string) string {
 	return before + words
 }
 
-// readFile reads a file, or standard input for "-", up to a bound.
-func (a *app) readFile(path string, most int64) ([]byte, error) {
-	source := a.in
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		source = f
+// open opens a file, or standard input for "-".
+func (a *app) open(path string) (io.ReadCloser, error) {
+	if path == "-" {
+		return io.NopCloser(a.in), nil
 	}
+	return os.Open(path)
+}
+
+// readFile reads a file, or standard input for "-", up to a limit in bytes.
+func (a *app) readFile(path string, most int64) ([]byte, error) {
+	source, err := a.open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer source.Close()
 	text, err := io.ReadAll(io.LimitReader(source, most+1))
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
@@ -360,24 +397,20 @@ func (a *app) readFile(path string, most int64) ([]byte, error) {
 	return text, nil
 }
 
-// readBody reads a request body, to be sent as it stands: the node says what is wrong with it.
+// readBody reads a request body, to be sent unchanged: the node validates it.
 func (a *app) readBody(path string) (json.RawMessage, error) {
 	text, err := a.readFile(path, wire.MaxBodyBytes)
 	if err != nil {
 		return nil, err
 	}
 	if len(bytes.TrimSpace(text)) == 0 {
-		return nil, fmt.Errorf("%s is empty; it should hold the JSON that the API takes", path)
+		return nil, fmt.Errorf("%s is empty; it must contain the JSON request body", path)
 	}
 	return text, nil
 }
 
-// seconds turns a duration of the command line into what the API counts in. It rounds up: less than a second must not
-// become 0, which is no duration at all.
-func seconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }
-
 func mustComplete(err error) {
 	if err != nil {
-		panic("BUG: completion of a flag that is not there: " + err.Error())
+		panic("BUG: unknown flag: " + err.Error())
 	}
 }

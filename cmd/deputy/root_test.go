@@ -64,6 +64,7 @@ func TestExitCodesTellFailuresApart(t *testing.T) {
 		{exitUsage, "api-token create ci --role auditor --expires-in 0"},
 		{exitUsage, "session create --agent a-1 --principal="},
 		{exitUsage, "session create --agent a-1 --duration 0s"},
+		{exitUsage, "session create --agent a-1 --duration -1s"},
 		{exitUsage, "audit query --agent="},
 		{exitUsage, "agent list --limit 0"},
 		{exitUsage, "delegation create --agent a-1"},
@@ -158,7 +159,7 @@ func TestSlowNodeEndsInTheTimeout(t *testing.T) {
 	defer close(release)
 	got := deputy(t, "", "agent", "list", "--timeout", "20ms")
 	require.Equal(t, exitUnreachable, got.code)
-	require.Equal(t, "error: no answer within 20ms\nhint: --timeout waits longer\n", got.err)
+	require.Equal(t, "error: no answer within 20ms\nhint: increase --timeout to wait longer\n", got.err)
 }
 
 func TestUnreachableNodeIsNoLateAnswer(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/deputy-id/deputy/server"
 )
 
-// stopTimeout bounds a graceful stop; what isn't finished by then is cut off. The data folder stands that.
+// stopTimeout bounds a graceful stop; what isn't finished by then is cut off. The data folder survives that.
 const stopTimeout = 15 * time.Second
 
 type serverFlags struct {
@@ -35,54 +35,54 @@ func (a *app) serverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server --dev | server --config FILE [--join TOKEN]",
 		Short: "Run a node",
-		Long: `Run a node until SIGINT or SIGTERM, then finish what is under way and stop. A second signal ends it at once.
-SIGHUP reads certificates again, which the node also does by itself when their files change.
+		Long: `Run a node. On SIGINT or SIGTERM, it finishes running requests and stops. A second signal stops it immediately.
+SIGHUP reloads the certificates. The node also reloads them when their files change.
 
---dev is one node in memory, for trying things out: what it holds is gone when it stops. Its root token is
-printed, and kept for the command line in a file that only you can read:
+--dev runs a single node in memory, which loses its data when it stops. It prints its root token and saves it for
+other deputy commands in a file that only you can read:
   ` + devAccessDescription + `
 
---config reads a YAML file; an unknown key is an error that names its line. A new node needs 'bootstrap: true',
-to be the first of a new cluster, or a join token of a running one.
+--config reads a YAML file. An unknown key is an error. A new node needs either 'bootstrap: true', which creates a
+cluster, or a join token from an existing cluster.
 
---recover-quorum is for when the majority of voters is lost for good. It makes this node the only one of its cluster:
-what the others had committed and this one had not received is gone, none of them comes back, every token minted so
-far is dead, and nothing is minted until 'deputy cluster open'. Choose the node with the highest applied index, stop
-the others if they still run, and give the flag for one start only.`,
+Use --recover-quorum only if a majority of the voters is permanently lost. It makes this node the only member.
+Writes that this node had not received are lost, and the other nodes cannot return. All existing tokens become invalid,
+and minting stays closed until 'deputy cluster open'. Choose the node with the highest applied index, stop all others,
+and use the flag for one start only.`,
 		Example: `  deputy server --dev
   deputy server --config /etc/deputy/deputy.yaml
   deputy server --config n4.yaml --join -   # the token from standard input`,
 		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.dev == (f.config != "") {
-				return usagef("give either --dev or --config FILE")
+				return usagef("use either --dev or --config FILE")
 			}
 			if f.dev && f.join != "" {
-				return usagef("--dev is a cluster of its own and joins no other")
+				return usagef("--dev runs its own cluster and cannot be combined with --join")
 			}
 			if f.recoverQuorum && (f.dev || f.join != "") {
-				return usagef("--recover-quorum goes with --config alone: it needs the data of a node that was a member")
+				return usagef("--recover-quorum needs the data of an existing member; use it with --config and without --join")
 			}
 			if f.recoverQuorum && !f.yes {
-				return usagef("--recover-quorum leaves this node the only one of its cluster, for good, and ends every token; " +
-					"`deputy server --help` says what else is lost. Stop the other nodes if any still runs, then say --yes as well")
+				return usagef("--recover-quorum permanently removes all other nodes and invalidates every token; " +
+					"see `deputy server --help` for details. Stop all other nodes, then add --yes")
 			}
 			if f.yes && !f.recoverQuorum {
-				return usagef("--yes is for --recover-quorum")
+				return usagef("--yes requires --recover-quorum")
 			}
 			if !f.dev && f.listen != "" {
-				return usagef("--listen is for --dev; with --config the file says public.listen")
+				return usagef("--listen requires --dev; with --config, set public.listen in the file")
 			}
 			a.started = true
 			return a.serve(cmd.Context(), &f)
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&f.dev, "dev", false, "one node in memory")
-	flags.StringVar(&f.config, "config", "", "YAML file")
+	flags.BoolVar(&f.dev, "dev", false, "run a single node in memory, for development")
+	flags.StringVar(&f.config, "config", "", "configuration file (YAML)")
 	flags.StringVar(&f.join, "join", "", "join token for a new node, - to read it from standard input")
-	flags.BoolVar(&f.recoverQuorum, "recover-quorum", false, "with --config: go on alone after the majority was lost for good")
-	flags.BoolVar(&f.yes, "yes", false, "with --recover-quorum: yes, the others are lost")
+	flags.BoolVar(&f.recoverQuorum, "recover-quorum", false, "continue as the only node after a majority is permanently lost")
+	flags.BoolVar(&f.yes, "yes", false, "confirm --recover-quorum")
 	flags.StringVar(&f.listen, "listen", "", "with --dev: the public address (default 127.0.0.1:8401)")
 	mustComplete(cmd.MarkFlagFilename("config", "yaml", "yml"))
 	return cmd
@@ -93,7 +93,7 @@ func (f *serverFlags) options(a *app) (server.Options, error) {
 	if f.dev {
 		config := server.DefaultConfig()
 		config.NodeID = "dev"
-		// A single node has no peers to tell its ports to.
+		// A single node has no peers that need fixed ports.
 		config.Cluster.Listen, config.Gossip.Listen = "127.0.0.1:0", "127.0.0.1:0"
 		if f.listen != "" {
 			config.Public.Listen, config.Ops.Listen = f.listen, "127.0.0.1:0"
@@ -147,7 +147,7 @@ func (a *app) serve(ctx context.Context, f *serverFlags) error {
 	loaded()
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil // told to stop while starting, and did
+			return nil // interrupted during the start
 		}
 		return err
 	}
@@ -173,19 +173,19 @@ func stop(ctx context.Context, node *server.Server) error {
 	return node.Stop(ctx)
 }
 
-// announce tells a developer all that is needed to go on, and leaves it where the command line finds it.
+// announce prints the address and the token, and saves them for other commands.
 func (a *app) announce(access *devAccess) error {
 	path, err := access.write()
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(a.out, `
-One node in memory, for development: all it holds is gone when it stops.
+This development node runs in memory and loses its data when it stops.
 
   export %s=%s
   export %s=%s
 
-The deputy command of this user finds both by itself, in %s:
+Your deputy commands read both values automatically from %s:
 
   deputy agent create support-triage-agent --scope zendesk.tickets.read --with-secret
 

@@ -1,69 +1,47 @@
 package main
 
 import (
-	"context"
-	"time"
-
 	"github.com/spf13/cobra"
 
 	"github.com/deputy-id/deputy/api/wire"
-	"github.com/deputy-id/deputy/client"
 )
 
 func (a *app) sessionCommand() *cobra.Command {
-	return group(&cobra.Command{
-		Use:     "session",
-		Aliases: []string{"sessions"},
-		Short:   "Sessions: single runs of an agent, each with one token",
-	}, a.sessionCreate(), a.sessionList(), a.sessionGet(), a.sessionEnd())
+	const examples = `--agent support-triage-agent --scope zendesk.tickets.read --reason 'scheduled run'
+--agent inbox-assistant --principal user@example.com --scope gmail.read --duration 4h
+-f session.json -o json | jq -r .access_token`
+	r := resource{app: a, path: "session", noun: "session", idName: "ID", sample: "ses_01ks8n1x5b5e5fh2wwt0rrnq7a"}
+	create := r.create("create", "Start a session and show its token", examples, sessionForm(), func(in *input) (any, error) {
+		return in.client.CreateSession(in.ctx, in.body, nil)
+	})
+	mustComplete(create.RegisterFlagCompletionFunc("audience", a.applications().completeIDs))
+	return group(&cobra.Command{Use: "session", Aliases: []string{"sessions"}, Short: "Manage sessions: single runs of an agent, each with one token"},
+		create, a.sessionList(r), a.sessionEnd(r),
+		r.item("get", "Show a session and its revocation status", "", func(in *input) (any, error) {
+			return in.client.Session(in.ctx, in.id)
+		}),
+	)
 }
 
-func (a *app) sessionCreate() *cobra.Command {
-	var request wire.SessionRequest
-	var b body
+func sessionForm() *form {
+	var r wire.SessionRequest
 	var principal string
-	var lasts time.Duration
-	cmd := &cobra.Command{
-		Use:   "create",
-		Short: "Start a session and show its token",
-		Example: `  deputy session create --agent support-triage-agent --scope zendesk.tickets.read \
-    --reason 'scheduled run at 2026-04-17T08:00Z'
-  deputy session create --agent inbox-assistant --principal user@company.com \
-    --scope gmail.read --scope gmail.draft --duration 4h --reason "user clicked 'summarize inbox'"
-  deputy session create -f session.json -o json | jq -r .access_token`,
-		Args: exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			body, err := b.or(a, func() (any, error) {
-				if request.AgentID == "" {
-					return nil, usagef("--agent is needed, or the API's JSON with -f FILE")
-				}
-				if principal != "" {
-					request.PrincipalUserID = &principal
-				}
-				request.MaxDuration = seconds(lasts)
-				return &request, nil
-			})
-			if err != nil {
-				return err
-			}
-			session, err := c.CreateSession(ctx, body, nil)
-			if err != nil {
-				return err
-			}
-			return a.showSession(session)
-		}),
-	}
-	flags := cmd.Flags()
-	flags.StringVar(&request.AgentID, "agent", "", "who runs")
-	flags.StringVar(&principal, "principal", "", "on whose behalf (default: nobody's, an autonomous run)")
-	namesVar(flags, &request.RequestedScopes, "scope", "a scope wanted (repeatable; default: all it may get)")
-	flags.StringArrayVar(&request.Audience, "audience", nil, "application or audience URI that will be called (repeatable)")
-	flags.StringVar(&request.TriggerReason, "reason", "", "what set it off")
-	flags.DurationVar(&lasts, "duration", 0, "the longest it should last (default: the agent's maximum)")
-	b.flag(cmd, "agent", "principal", "scope", "audience", "reason", "duration")
-	mustComplete(cmd.RegisterFlagCompletionFunc("agent", a.completeAgents()))
-	mustComplete(cmd.RegisterFlagCompletionFunc("audience", a.completeApplications()))
-	return cmd
+	f := &form{request: &r, finish: func() error {
+		if r.AgentID == "" {
+			return usagef("--agent is required, or JSON with -f FILE")
+		}
+		if principal != "" {
+			r.PrincipalUserID = &principal
+		}
+		return nil
+	}}
+	f.flag(&r.AgentID, "agent", "agent that runs the session")
+	f.flag(&principal, "principal", "user that the agent acts for (default: none, an autonomous session)")
+	f.flag((*names)(&r.RequestedScopes), "scope", scopeUsage)
+	f.flag(&r.Audience, "audience", audienceUsage)
+	f.flag(&r.TriggerReason, "reason", triggerUsage)
+	f.flag(inSeconds(&r.MaxDuration), "duration", durationUsage)
+	return f
 }
 
 func (a *app) showSession(n *wire.Session) error {
@@ -71,10 +49,10 @@ func (a *app) showSession(n *wire.Session) error {
 		s.field("Session", n.SessionID)
 		s.field("Agent", n.AgentID)
 		if n.PrincipalUserID != nil {
-			s.field("On behalf of", *n.PrincipalUserID)
+			s.onBehalfOf(*n.PrincipalUserID)
 			s.field("Delegation", n.DelegationID)
 		} else {
-			s.field("On behalf of", "nobody (autonomous)")
+			s.onBehalfOf("")
 		}
 		s.field("Scope", n.Scope)
 		s.field("Ends", s.when(n.ExpiresAt))

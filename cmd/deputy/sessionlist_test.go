@@ -29,9 +29,9 @@ SESSION  AGENT        PRINCIPAL  SCOPES  STARTED  ENDS    STATE    NODE
 ses_1    inbox > sub  u@x        a b     2m ago   in 1h   revoked  n1
 ses_2    triage       -          -       1m ago   in 30m  active   n2
 `, "\n"), got.out)
-	require.Equal(t, `warning: n2 had no room for 12 sessions, which may run until 2026-04-17T08:10:00.000Z
-warning: the sessions that n3 has started are missing: it did not answer
-warning: n4 was restarted, and has forgotten what it had started before 2026-04-17T07:00:00.000Z
+	require.Equal(t, `warning: the list of n2 was full and omits 12 sessions, which may run until 2026-04-17T08:10:00.000Z
+warning: the sessions of n3 are missing: it did not answer
+warning: n4 was restarted and cannot list sessions from before 2026-04-17T07:00:00.000Z
 `, got.err)
 	require.NotContains(t, got.err, "n1")
 }
@@ -59,8 +59,8 @@ func TestWholeListOfSessionsRemembersEveryGap(t *testing.T) {
 	got := deputy(t, "", "session", "list", "-o", "yaml")
 	require.Equal(t, exitDone, got.code)
 	require.Contains(t, got.out, "sessions:\n  - session_id: ses_1\n")
-	require.Equal(t, "there are more: --after ses_1, or --all\n", got.err)
-	require.Contains(t, deputy(t, "", "session", "list", "--all").err, "the sessions that n1 has started are missing: away")
+	require.Equal(t, "more results are available: use --after ses_1 or --all\n", got.err)
+	require.Contains(t, deputy(t, "", "session", "list", "--all").err, "the sessions of n1 are missing: away")
 }
 
 func TestSessionIsShownAsFarAsItIsKnown(t *testing.T) {
@@ -74,29 +74,29 @@ func TestSessionIsShownAsFarAsItIsKnown(t *testing.T) {
 	})
 	got := deputy(t, "", "session", "get", "ses_1")
 	require.Equal(t, exitDone, got.code, got.err)
-	require.Equal(t, `Session       ses_1
-Agent         sub
-Chain         inbox > sub
-On behalf of  u@x
-Delegation    dlg_1
-Hop of        ses_0
-Scopes        a b
-Audience      https://x
-Set off by    a click
-Node          n1
-Began         2m ago
-Ends          in 1h
-Revoked       yes
-By way of     agt_inbox#4
-Revoked at    1m ago
-By            tok_1
-Reason        INC-42
+	require.Equal(t, `Session         ses_1
+Agent           sub
+Chain           inbox > sub
+On behalf of    u@x
+Delegation      dlg_1
+Parent session  ses_0
+Scopes          a b
+Audience        https://x
+Trigger         a click
+Node            n1
+Started         2m ago
+Ends            in 1h
+Revoked         yes
+Via handle      agt_inbox#4
+Revoked at      1m ago
+By              tok_1
+Reason          INC-42
 `, got.out)
 	require.Empty(t, got.err)
 	got = deputy(t, "", "session", "get", "ses_2")
-	require.Equal(t, "Session  ses_2\nBegan    2m ago\nOver by  in 23h58m\nRevoked  no\n", got.out)
-	require.Contains(t, got.err, "no node that answered remembers it")
-	require.Contains(t, got.err, "the sessions that n2 has started are missing")
+	require.Equal(t, "Session  ses_2\nStarted  2m ago\nEnds by  in 23h58m\nRevoked  no\n", got.out)
+	require.Contains(t, got.err, "no responding node knows this session")
+	require.Contains(t, got.err, "the sessions of n2 are missing")
 }
 
 func TestEndOfAllSessionsIsToldAndCounted(t *testing.T) {
@@ -111,7 +111,7 @@ func TestEndOfAllSessionsIsToldAndCounted(t *testing.T) {
 	got := deputy(t, "", "session", "end", "--agent", "inbox", "--dry-run")
 	require.Equal(t, exitDone, got.code, got.err)
 	require.Equal(t, "Dry run       nothing was changed\nSessions of   inbox\nStatus        active\nWould revoke  agt_inbox#4\nWould end     212 or more\n", got.out)
-	require.Contains(t, got.err, "n2 has started are missing")
+	require.Contains(t, got.err, "n2 are missing")
 	got = deputy(t, "", "session", "end", "--agent", "inbox")
 	require.Equal(t, exitDone, got.code, got.err)
 	require.Equal(t, "Sessions of  inbox\nStatus       active\nRevoked      agt_inbox#4\nCommitted    yes\n", got.out)

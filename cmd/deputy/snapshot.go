@@ -24,10 +24,9 @@ import (
 const snapshotTimeout = 30 * time.Minute
 
 func (a *app) clusterSnapshot() *cobra.Command {
-	return group(&cobra.Command{
-		Use:   "snapshot",
-		Short: "Back the cluster up, look into a backup, restore one",
-	}, a.snapshotSave(), a.snapshotInspect(), a.snapshotRestore())
+	r := resource{app: a, path: "cluster snapshot", noun: "backup", idName: "FILE", sample: "deputy-2026-04-12.backup"}
+	return group(&cobra.Command{Use: "snapshot", Short: "Save, inspect and restore backups"},
+		a.snapshotSave(r), a.snapshotInspect(), a.snapshotRestore(r))
 }
 
 // takesLong lets a command go on for as long as a large state needs.
@@ -36,27 +35,21 @@ func (a *app) takesLong(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func (a *app) snapshotSave() *cobra.Command {
+func (a *app) snapshotSave(r resource) *cobra.Command {
 	var overwrite bool
-	cmd := a.takesLong(&cobra.Command{
-		Use:   "save FILE",
-		Short: "Write a backup of the whole state to a file",
-		Long: `Write a backup: agents, principals, applications, delegations, revocations and API tokens. It holds no signing
-keys and no secrets in clear, but the hashes of secrets: keep it as you keep those. The file is checked from end to
-end before it gets its name.`,
-		Example: "  deputy cluster snapshot save deputy-$(date +%F).backup",
-		Args:    exactly("the file's name"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.saveSnapshot(ctx, c, args[0], overwrite)
-		}),
+	cmd := r.item("save", "Write a backup of the whole state to a file", "", func(in *input) (any, error) {
+		return nil, a.saveSnapshot(in.ctx, in.client, in.id, overwrite)
 	})
-	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace the file if it is there")
-	return cmd
+	cmd.Long = `Write a backup of agents, principals, applications, delegations, revocations, policies and API tokens. It contains
+no signing keys and no plaintext secrets. It does contain hashes of secrets, so protect it. The command verifies the
+whole backup before it creates FILE.`
+	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace the file if it exists")
+	return a.takesLong(cmd)
 }
 
 func (a *app) saveSnapshot(ctx context.Context, c *client.Client, path string, overwrite bool) error {
 	if _, err := os.Stat(path); err == nil && !overwrite {
-		return usagef("%s is there already; name another file, or give --overwrite", path)
+		return usagef("%s already exists; choose another file, or add --overwrite", path)
 	}
 	folder := filepath.Dir(path)
 	draft, err := os.CreateTemp(folder, ".deputy-backup-*") // mode 0600
@@ -73,7 +66,7 @@ func (a *app) saveSnapshot(ctx context.Context, c *client.Client, path string, o
 	}
 	info, err := server.InspectBackup(bufio.NewReader(draft))
 	if err != nil {
-		return fmt.Errorf("checking what was written: %w", err)
+		return fmt.Errorf("verifying the backup: %w", err)
 	}
 	if err := errors.Join(draft.Sync(), draft.Close()); err != nil {
 		return err
@@ -94,20 +87,16 @@ func (a *app) saveSnapshot(ctx context.Context, c *client.Client, path string, o
 func (a *app) snapshotInspect() *cobra.Command {
 	return &cobra.Command{
 		Use:     "inspect FILE",
-		Short:   "Check a backup from end to end and say what it holds; asks no node",
+		Short:   "Verify a backup and show its contents, without a cluster",
 		Example: "  deputy cluster snapshot inspect deputy-2026-04-12.backup",
 		Args:    exactly("the file's name"),
-		RunE: func(_ *cobra.Command, args []string) error {
-			if err := a.checkFormat(); err != nil {
-				return err
-			}
-			a.started = true
+		RunE: a.local(func(_ context.Context, args []string) error {
 			info, err := inspect(args[0])
 			if err != nil {
 				return err
 			}
 			return a.showBackup(args[0], info)
-		},
+		}),
 	}
 }
 
@@ -128,7 +117,7 @@ func inspect(path string) (*server.BackupInfo, error) {
 func (a *app) showBackup(path string, info *server.BackupInfo) error {
 	return a.show(info, func(s *sheet) {
 		s.field("File", path)
-		s.field("Of cluster", info.ClusterID)
+		s.field("Cluster", info.ClusterID)
 		s.field("Issuer", info.Issuer)
 		s.field("Taken", fmt.Sprintf("%s, at index %d", exactTime(info.Time), info.Index))
 		s.field("Bytes", fmt.Sprint(info.Bytes))
@@ -143,45 +132,36 @@ func (a *app) showBackup(path string, info *server.BackupInfo) error {
 	})
 }
 
-func (a *app) snapshotRestore() *cobra.Command {
-	return a.takesLong(&cobra.Command{
-		Use:   "restore FILE",
-		Short: "Restore a backup into a fresh cluster, which then mints nothing until it is opened",
-		Long: `Restore a backup into a cluster that holds no agents, principals, applications and delegations.
+func (a *app) snapshotRestore(r resource) *cobra.Command {
+	cmd := r.item("restore", "Restore a backup into an empty cluster; minting stays closed until you open it", "", func(in *input) (any, error) {
+		info, err := inspect(in.id)
+		if err != nil {
+			return nil, err
+		}
+		restored, err := in.client.RestoreSnapshot(in.ctx, func() (io.ReadCloser, error) { return os.Open(in.id) }, info.Bytes)
+		return view{value: restored, draw: func(s *sheet) {
+			s.field("Restored", in.id)
+			s.field("Taken", exactTime(restored.TakenAt))
+			s.field("Agents", count(int(restored.Agents)))
+			s.field("Principals", count(int(restored.Principals)))
+			s.field("Applications", count(int(restored.Applications)))
+			s.field("Delegations", count(int(restored.Delegations)))
+			s.field("Revocations", count(int(restored.Revocations)))
+			s.field("API tokens", count(int(restored.APITokens)))
+			s.field("Policies", count(int(restored.Policies)))
+			s.field("Minting", "closed: "+restored.MintingClosed)
+			s.field("Next", "replay later revocations: deputy cluster restore --replay FILE; then: deputy cluster open --yes")
+		}}, err
+	})
+	cmd.Long = `Restore a backup into a cluster that has no agents, principals, applications or delegations.
 
-Tokens of before the backup are dead, as no signing key is restored. Minting stays closed: what was stopped after the
-backup was taken is not in it. Replay that first, from what is left of the old cluster or from your own records, and
-then open:
+All earlier tokens are invalid, because a backup contains no signing keys. Minting stays closed, because the backup
+lacks later revocations. Replay them from the old cluster or from your exports, and then open the cluster:
 
   deputy revocation export > later.jsonl        # with DEPUTY_ADDR and DEPUTY_TOKEN of the old cluster
   deputy cluster restore --replay later.jsonl   # with those of the new one
-  deputy cluster open --yes`,
-		Example: "  deputy cluster snapshot restore deputy-2026-04-12.backup",
-		Args:    exactly("the file's name"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			info, err := inspect(args[0])
-			if err != nil {
-				return err
-			}
-			restored, err := c.RestoreSnapshot(ctx, func() (io.ReadCloser, error) { return os.Open(args[0]) }, info.Bytes)
-			if err != nil {
-				return err
-			}
-			return a.show(restored, func(s *sheet) {
-				s.field("Restored", args[0])
-				s.field("Taken", exactTime(restored.TakenAt))
-				s.field("Agents", count(int(restored.Agents)))
-				s.field("Principals", count(int(restored.Principals)))
-				s.field("Applications", count(int(restored.Applications)))
-				s.field("Delegations", count(int(restored.Delegations)))
-				s.field("Revocations", count(int(restored.Revocations)))
-				s.field("API tokens", count(int(restored.APITokens)))
-				s.field("Policies", count(int(restored.Policies)))
-				s.field("Minting", "closed: "+restored.MintingClosed)
-				s.field("Next", "replay what was stopped since: deputy cluster restore --replay FILE; then: deputy cluster open --yes")
-			})
-		}),
-	})
+  deputy cluster open --yes`
+	return a.takesLong(cmd)
 }
 
 // exactTime is a time as --since takes it.
@@ -190,45 +170,34 @@ func exactTime(t identity.Instant) string { return t.Time().UTC().Format(time.RF
 // maxReplayLine bounds one line of an export.
 const maxReplayLine = 64 << 10
 
-func (a *app) clusterRestore() *cobra.Command {
+func (a *app) clusterRestore(r resource) *cobra.Command {
 	var file string
-	cmd := a.takesLong(&cobra.Command{
-		Use:   "restore --replay FILE",
-		Short: "After a restore, stop again what was stopped since the backup",
-		Long: `After 'deputy cluster snapshot restore', stop again what was stopped since the backup was taken, and suspend the
-agents and principals among it. The file has a JSON object a line, with a "handle" or a list of "handles" each; other
-fields are ignored. It errs on the side of stopping: who was stopped since and let go again is suspended as well. The
-same file twice does no harm.`,
-		Example: `  deputy cluster restore --replay later.jsonl
-  echo '{"handle": "agt_inbox-assistant#4"}' | deputy cluster restore --replay -`,
-		Args: exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			if file == "" {
-				return usagef("--replay FILE is needed; to restore a backup: deputy cluster snapshot restore FILE")
-			}
-			records, err := a.readReplay(file)
-			if err != nil {
-				return err
-			}
-			return a.replay(ctx, c, records)
-		}),
+	cmd := r.command("restore --replay FILE", "Replay the revocations that a restored backup lacks", "--replay later.jsonl", func(in *input) (any, error) {
+		if file == "" {
+			return nil, usagef("--replay FILE is required; to restore a backup, run: deputy cluster snapshot restore FILE")
+		}
+		handles, err := a.readReplay(file)
+		if err != nil {
+			return nil, err
+		}
+		return nil, a.replay(in.ctx, in.client, handles)
 	})
-	cmd.Flags().StringVar(&file, "replay", "", "what 'deputy revocation export' wrote, or - for standard input")
+	cmd.Long = `Run this after 'deputy cluster snapshot restore'. It revokes the handles in the file and suspends the agents and
+principals that they name, even those that were activated again later. Each line is a JSON object with a "handle" or
+a list of "handles"; other fields are ignored. It is safe to replay a file twice.`
+	cmd.Example += "\n" + `  echo '{"handle": "agt_inbox-assistant#4"}' | deputy cluster restore --replay -`
+	cmd.Flags().StringVar(&file, "replay", "", "file from 'deputy revocation export' (- for standard input)")
 	mustComplete(cmd.MarkFlagFilename("replay"))
-	return cmd
+	return a.takesLong(cmd)
 }
 
 // readReplay reads the whole file before anything is sent: half a replay would look like a whole one.
 func (a *app) readReplay(path string) (handles []identity.Handle, err error) {
-	source := a.in
-	if path != "-" {
-		file, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer file.Close()
-		source = file
+	source, err := a.open(path)
+	if err != nil {
+		return nil, err
 	}
+	defer source.Close()
 	lines := bufio.NewScanner(source)
 	lines.Buffer(make([]byte, 0, 4<<10), maxReplayLine)
 	for n := 1; lines.Scan(); n++ {
@@ -261,7 +230,7 @@ func (a *app) readReplay(path string) (handles []identity.Handle, err error) {
 	}
 	// An export that failed leaves such a file, and who then opens lets loose what was stopped.
 	if len(handles) == 0 {
-		return nil, fmt.Errorf("%s holds no handles; if nothing was stopped since the backup there is nothing to replay", path)
+		return nil, fmt.Errorf("%s contains no handles; skip the replay only if nothing was revoked since the backup", path)
 	}
 	return handles, nil
 }
@@ -282,27 +251,17 @@ func (a *app) replay(ctx context.Context, c *client.Client, handles []identity.H
 	})
 }
 
-func (a *app) clusterOpen() *cobra.Command {
+func clusterOpen(r resource) *cobra.Command {
 	var yes bool
-	cmd := &cobra.Command{
-		Use:   "open --yes",
-		Short: "Let tokens be minted again after a restore, or after recovery from lost quorum",
-		Long: `After a restore, or a recovery from lost quorum, nothing is minted: agents, delegations and credentials that were
-stopped since are alive in what was restored. Replay these stops first (deputy cluster restore --replay FILE), or
-look through what there is, and then open.`,
-		Example: "  deputy cluster open --yes",
-		Args:    exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			if !yes {
-				return usagef("give --yes once what was stopped since has been replayed, or looked through: it can be used again from then on")
-			}
-			change, err := c.OpenMinting(ctx)
-			if err != nil {
-				return err
-			}
-			return a.show(change, func(s *sheet) { s.field("Minting", "open") })
-		}),
-	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "say that what was stopped since has been dealt with")
+	cmd := r.command("open --yes", "Resume minting after a restore or a quorum recovery", "--yes", func(in *input) (any, error) {
+		if !yes {
+			return nil, usagef("replay or review the lost revocations, then add --yes; objects that you do not revoke again become usable")
+		}
+		change, err := in.client.OpenMinting(in.ctx)
+		return summary(change, "Minting", "open"), err
+	})
+	cmd.Long = `Minting is closed after a restore or a quorum recovery, because revoked agents, delegations and credentials may be
+valid again. Replay the lost revocations (deputy cluster restore --replay FILE) or review the state. Then run this command.`
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that you have replayed or reviewed the lost revocations")
 	return cmd
 }

@@ -60,7 +60,7 @@ func TestBackupIsRestoredReplayedAndOpened(t *testing.T) {
 	require.Contains(t, exported.out, `{"handle":"`+string(kill.Handles[0])+`","reason":"INC-42"`)
 	require.Contains(t, exported.out, `"reason":"the agent is suspended"`)
 	require.Equal(t, "1 suspended, deactivated or withdrawn\n"+strconv.Itoa(strings.Count(exported.out, "\n")-1)+" revocations\n"+
-		"all deletions since "+saved.Time.Time().Truncate(time.Second).Format("2006-01-02T15:04:05.000Z")+" are among them\n", exported.err)
+		"all deletions since "+saved.Time.Time().Truncate(time.Second).Format("2006-01-02T15:04:05.000Z")+" are included\n", exported.err)
 	require.Zero(t, deputy(t, "", "revocation", "export", "--state=false").code)
 	require.Zero(t, end())
 
@@ -96,13 +96,13 @@ func TestSaveKeepsWhatIsThere(t *testing.T) {
 	require.NoError(t, os.WriteFile("old", []byte("old"), 0o600))
 	got := deputy(t, "", "cluster", "snapshot", "save", "old")
 	require.Equal(t, exitUsage, got.code)
-	require.Equal(t, "error: old is there already; name another file, or give --overwrite\n", got.err)
+	require.Equal(t, "error: old already exists; choose another file, or add --overwrite\n", got.err)
 	require.Empty(t, n.calls)
 
 	for _, args := range []string{"old --overwrite", "new"} {
 		got = deputy(t, "", append([]string{"cluster", "snapshot", "save"}, strings.Fields(args)...)...)
 		require.Equal(t, exitFailed, got.code)
-		require.Contains(t, got.err, "checking what was written: ")
+		require.Contains(t, got.err, "verifying the backup: ")
 		require.Equal(t, []string{"old"}, names(), "what is no backup gets no name, and no draft is left")
 	}
 	text, err := os.ReadFile("old")
@@ -184,8 +184,8 @@ func TestReplayOfABadFileStopsNothing(t *testing.T) {
 		`{"handle":"agt_s#1"}` + "\n" + `{"handles":["agt_s#2"," "]}`:          "-, line 2: ",
 		`{"handle":"` + strings.Repeat("x", identity.MaxHandleLength+1) + `"}`: "-, line 1: ",
 		`{"handle":"agt_s#1"}` + "\n" + strings.Repeat("x", maxReplayLine+1):   "reading - after 1 handles: ",
-		"":     "- holds no handles",
-		" \n ": "- holds no handles",
+		"":     "- contains no handles",
+		" \n ": "- contains no handles",
 	} {
 		got := deputy(t, text, "cluster", "restore", "--replay", "-")
 		require.Equal(t, exitFailed, got.code, text)
@@ -226,20 +226,20 @@ func TestExportIsWholeOrSaysThatItIsNot(t *testing.T) {
 {"handle":"ses_1","reason":"INC-42","revoked_at":"2026-04-17T08:00:00.000Z","expires_at":"2026-04-17T09:00:00.000Z","index":7}
 {"handle":"ses_2","revoked_at":"2026-04-17T08:00:01.000Z","expires_at":"2026-04-17T09:00:00.000Z","index":8}
 `, got.out)
-	require.Equal(t, "2 suspended, deactivated or withdrawn\n3 revocations\nall deletions are among them\n", got.err)
+	require.Equal(t, "2 suspended, deactivated or withdrawn\n3 revocations\nall deletions are included\n", got.err)
 	require.Equal(t, "/api/v1/settings", n.last(t).path, "asked last, as revocations may be forgotten on the way")
 	require.Equal(t, "after=ses_1&limit=1000", n.calls[len(n.calls)-2].query)
 
 	settings = `{"deletions_known_since":"2026-04-17T07:00:00.001Z"}`
 	got = deputy(t, "", "revocation", "export", "--state=false")
 	require.Equal(t, 3, strings.Count(got.out, "\n"))
-	require.Equal(t, "3 revocations\nall deletions since 2026-04-17T07:00:00.001Z are among them; those before are in earlier exports only, so replay these as well\n", got.err)
+	require.Equal(t, "3 revocations\nall deletions since 2026-04-17T07:00:00.001Z are included; replay earlier exports too, because only they contain older deletions\n", got.err)
 
 	got = deputy(t, "", "revocation", "export", "--since", "2026-04-17T10:00:00+02:00")
 	require.Equal(t, 3, strings.Count(got.out, "\n"), "what was revoked at that very time is in")
 	require.NotContains(t, got.out, "agt_a#1")
 	require.NotContains(t, got.out, "usr_u#4")
-	require.Equal(t, "1 suspended, deactivated or withdrawn\n2 revocations\nall deletions since 2026-04-17T08:00:00.000Z are among them\n", got.err)
+	require.Equal(t, "1 suspended, deactivated or withdrawn\n2 revocations\nall deletions since 2026-04-17T08:00:00.000Z are included\n", got.err)
 
 	refuse := problem(http.StatusForbidden, identity.CodeForbidden, "the token has ended", "")
 	answers["GET /api/v1/revocations"] = func(w http.ResponseWriter, r *http.Request) {
@@ -252,11 +252,11 @@ func TestExportIsWholeOrSaysThatItIsNot(t *testing.T) {
 	newFakeNode(t, answers)
 	got = deputy(t, "", "revocation", "export")
 	require.Equal(t, exitFailed, got.code)
-	require.Equal(t, "error: after 4 handles, which are not all: the token has ended\n", got.err)
+	require.Equal(t, "error: the export is incomplete after 4 handles: the token has ended\n", got.err)
 	answers["GET /api/v1/principals"] = refuse
-	require.Equal(t, "error: after 1 handles, which are not all: the token has ended\n", deputy(t, "", "revocation", "export").err)
+	require.Equal(t, "error: the export is incomplete after 1 handles: the token has ended\n", deputy(t, "", "revocation", "export").err)
 	answers["GET /api/v1/revocations"], answers["GET /api/v1/settings"] = page, refuse
-	require.Contains(t, deputy(t, "", "revocation", "export", "--state=false").err, "error: after all 3 handles, asking since when deletions are among them: ")
+	require.Contains(t, deputy(t, "", "revocation", "export", "--state=false").err, "error: exported all 3 handles, but could not read the period that they cover: ")
 
 	got = deputy(t, "", "revocation", "export", "--since", "yesterday")
 	require.Equal(t, exitUsage, got.code)

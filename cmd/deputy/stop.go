@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -23,17 +23,19 @@ type stopFlags struct {
 // defaultFenceWait is how long a fence is waited for: longer than the longest usual lease.
 const defaultFenceWait = 15 * time.Second
 
-// add makes the flags; wait is what the command waits for by itself.
-func (f *stopFlags) add(a *app, cmd *cobra.Command, wait string) {
-	reasonFlag(cmd, &f.reason)
-	f.addWait(a, cmd, wait)
+// stopping adds --reason and the wait flags to a command that revokes something; wait is the default of --wait.
+func (a *app) stopping(cmd *cobra.Command, wait string) *cobra.Command {
+	cmd.Flags().StringVar(&a.stop.reason, "reason", "", "reason to record with the revocation")
+	return a.waitFlags(cmd, wait)
 }
 
-func (f *stopFlags) addWait(a *app, cmd *cobra.Command, wait string) {
-	cmd.Flags().StringVar(&f.wait, "wait", wait, "committed: a majority has it on disk; fenced: no node acts against it any more, not even one that is cut off")
-	cmd.Flags().DurationVar(&f.within, "wait-timeout", defaultFenceWait, "with --wait fenced: how long to wait, 1s to 60s")
-	mustComplete(cmd.RegisterFlagCompletionFunc("wait", cobra.FixedCompletions([]string{wire.WaitCommitted, wire.WaitFenced}, cobra.ShellCompDirectiveNoFileComp)))
+func (a *app) waitFlags(cmd *cobra.Command, wait string) *cobra.Command {
+	f := &a.stop
+	cmd.Flags().StringVar(&wait, "wait", wait, "committed: wait until a majority has stored the change; fenced: until no node can use the old state, even a disconnected one")
+	cmd.Flags().DurationVar(&f.within, "wait-timeout", defaultFenceWait, "time limit of --wait fenced, 1s to 60s")
+	completeWith(cmd, "wait", wire.WaitCommitted, wire.WaitFenced)
 	before(cmd, func() error {
+		f.wait = wait // the default differs between commands, so each has its own variable
 		switch {
 		case f.wait != wire.WaitCommitted && f.wait != wire.WaitFenced:
 			return usagef("--wait is %q; it must be %s or %s", f.wait, wire.WaitCommitted, wire.WaitFenced)
@@ -42,9 +44,10 @@ func (f *stopFlags) addWait(a *app, cmd *cobra.Command, wait string) {
 		case f.wait == wire.WaitFenced:
 			a.patience = f.within
 		}
-		a.unanswered = "it may have been stopped all the same; ask again: to stop something twice does no harm"
+		a.unanswered = "the revocation may have succeeded; it is safe to run the command again"
 		return nil
 	})
+	return cmd
 }
 
 func (f *stopFlags) options() []client.Option {
@@ -54,9 +57,8 @@ func (f *stopFlags) options() []client.Option {
 	return nil
 }
 
-// stopped shows an answer and what it says of the stop. Who asked for a fence and did not get one has failed: the
-// exit code says so, to scripts as well.
-func (f *stopFlags) stopped(a *app, answer any, stop *wire.Stop, human func(*sheet)) error {
+// showStop prints the response to a revocation. It fails if a requested fence was not reached, so that scripts notice.
+func (a *app) showStop(answer any, stop *wire.Stop, human func(*sheet)) error {
 	if err := a.show(answer, func(s *sheet) {
 		human(s)
 		s.stop(stop)
@@ -64,9 +66,9 @@ func (f *stopFlags) stopped(a *app, answer any, stop *wire.Stop, human func(*she
 		return err
 	}
 	if !stop.Committed {
-		a.note("not committed: no majority can be reached. The node that was asked keeps it, denies it wherever it can, and commits it when a majority is back")
+		a.note("not committed: no majority is reachable. The node has stored the revocation and sent it to all reachable nodes. It commits the revocation when a majority returns")
 	}
-	if f.wait == wire.WaitFenced && !stop.Fenced {
+	if a.stop.wait == wire.WaitFenced && !stop.Fenced {
 		return errNotFenced(stop)
 	}
 	return nil
@@ -79,10 +81,7 @@ func errNotFenced(stop *wire.Stop) error {
 			missing = append(missing, n.ID)
 		}
 	}
-	if len(missing) == 0 {
-		return errors.New("it is not fenced: some node may still act as if nothing had been stopped")
-	}
-	return fmt.Errorf("it is not fenced: %s may still act as if nothing had been stopped; ask again, or wait for the lease to run out", strings.Join(missing, ", "))
+	return fmt.Errorf("not fenced: %s may still accept the revoked tokens; run the command again, or wait until the lease expires", cmp.Or(commas(missing), "some node"))
 }
 
 func (s *sheet) stop(stop *wire.Stop) {
@@ -91,8 +90,8 @@ func (s *sheet) stop(stop *wire.Stop) {
 		s.field("Stopped", line)
 	}
 	if stop.Fenced {
-		s.field("Followers", "services that follow a node's revocations refuse it "+s.by(stop.ValidatorsUntil))
-		s.field("Offline", "tokens for services that never ask have ended "+s.by(stop.OfflineUntil))
+		s.field("Followers", "services that follow the revocation stream refuse the tokens "+s.by(stop.ValidatorsUntil))
+		s.field("Offline", "tokens for services that verify offline expire "+s.by(stop.OfflineUntil))
 	}
 	s.field("Detail", stop.Detail)
 }
@@ -112,7 +111,7 @@ func fenceLine(stop *wire.Stop) string {
 	}
 	switch {
 	case stop.Fenced && expired > 0:
-		parts = append(parts, fmt.Sprintf("fenced %s after the commit (%d by the end of its lease)", millis(slowest), expired))
+		parts = append(parts, fmt.Sprintf("fenced %s after the commit (%d by lease expiry)", millis(slowest), expired))
 	case stop.Fenced:
 		parts = append(parts, fmt.Sprintf("fenced %s after the commit", millis(slowest)))
 	case len(stop.Nodes) > 0:
@@ -121,7 +120,7 @@ func fenceLine(stop *wire.Stop) string {
 	return strings.Join(parts, ", ")
 }
 
-// millis shows milliseconds with as many digits as say something.
+// millis shows milliseconds with only the significant digits.
 func millis(ms float64) string {
 	switch {
 	case ms < 0.1:
@@ -134,57 +133,47 @@ func millis(ms float64) string {
 	return fmt.Sprintf("%.1f s", ms/1000)
 }
 
-// killFlags are those of the kill switches.
-type killFlags struct {
-	stopFlags
-	keepActive bool
-	dryRun     bool
-}
+// killFunc is the client method that revokes all tokens of an agent or a principal.
+type killFunc func(*client.Client, context.Context, string, wire.KillRequest, bool, ...client.Option) (*wire.Kill, error)
 
-// killSwitch makes the commands revoke and kill of agents and principals. They differ in what they wait for.
-func (a *app) killSwitch(cmd *cobra.Command, what, wait string, kill func(context.Context, *client.Client, string, *killFlags) (*wire.Kill, error)) *cobra.Command {
-	var k killFlags
-	cmd.RunE = a.does(func(ctx context.Context, c *client.Client, args []string) error {
-		answer, err := kill(ctx, c, args[0], &k)
-		if err != nil {
-			return err
-		}
-		if answer.DryRun {
-			return a.show(answer, func(s *sheet) { s.reach(answer, what) })
-		}
-		return k.stopped(a, answer, &answer.Stop, func(s *sheet) {
-			s.field("Id", answer.ID)
-			s.field("Status", string(answer.Status))
-			s.field("Revoked", joined(answer.Handles))
-			s.reached(answer)
-		})
+// kill builds the commands "revoke" and "kill", which differ only in the default of --wait.
+func (r resource) kill(verb, wait, short string, kill killFunc) *cobra.Command {
+	var keepActive, dryRun bool
+	stop := &r.app.stop
+	cmd := r.item(verb, short, "--reason INC-42\n--dry-run", func(in *input) (any, error) {
+		return kill(in.client, in.ctx, in.id, wire.KillRequest{Reason: stop.reason, KeepActive: keepActive}, dryRun, stop.options()...)
 	})
-	k.add(a, cmd, wait)
-	cmd.Flags().BoolVar(&k.keepActive, "keep-active", false, "end what runs, but leave the "+what+" active")
-	cmd.Flags().BoolVar(&k.dryRun, "dry-run", false, "change nothing; say what would be touched")
-	return cmd
+	cmd.Flags().BoolVar(&keepActive, "keep-active", false, "end the sessions, but leave the "+r.noun+" active")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be revoked, and change nothing")
+	return r.app.stopping(cmd, wait)
 }
 
-func (k *killFlags) request() wire.KillRequest {
-	return wire.KillRequest{Reason: k.reason, KeepActive: k.keepActive}
-}
-
-// reach is the answer to a dry run.
-func (s *sheet) reach(kill *wire.Kill, what string) {
-	s.field("Dry run", "nothing was changed")
-	s.field("Id", kill.ID)
-	s.field("Status", string(kill.Status))
-	s.field("Would revoke", joined(kill.Handles))
-	s.reached(kill)
-	s.field("And", "every session of the "+what+", and of sub-agents that run under it: 'deputy session list' has them")
-}
-
-func (s *sheet) reached(kill *wire.Kill) {
-	more := ""
-	if kill.Truncated {
-		more = " or more"
+func (a *app) showKill(kill *wire.Kill) error {
+	draw := func(s *sheet, revoked string) {
+		s.field("Id", kill.ID)
+		s.field("Status", string(kill.Status))
+		s.field(revoked, joined(kill.Handles))
+		s.field("Active delegations", countOrMore(kill.ActiveDelegations, kill.Truncated))
+		s.field("Agents touched", countOrMore(kill.Agents, kill.Truncated))
+		s.field("Principals touched", countOrMore(kill.Principals, kill.Truncated))
 	}
-	s.field("Active delegations", count(kill.ActiveDelegations)+more)
-	s.field("Agents touched", count(kill.Agents)+more)
-	s.field("Principals touched", count(kill.Principals)+more)
+	if !kill.DryRun {
+		return a.showStop(kill, &kill.Stop, func(s *sheet) { draw(s, "Revoked") })
+	}
+	return a.show(kill, func(s *sheet) {
+		s.field("Dry run", "nothing was changed")
+		draw(s, "Would revoke")
+		s.field("Would end", "all sessions of "+kill.ID+", including those of sub-agents; see 'deputy session list'")
+	})
+}
+
+func (a *app) showDeleted(d *wire.Deleted) error {
+	return a.showStop(d, &d.Stop, func(s *sheet) {
+		s.field("Deleted", d.ID)
+		s.field("Revoked", joined(d.Handles))
+		s.made(d, "Ended")
+		if !d.Known {
+			s.field("Note", "no object has this id; the id was revoked anyway")
+		}
+	})
 }

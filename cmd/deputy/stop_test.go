@@ -67,8 +67,8 @@ Agents touched      1
 Principals touched  198
 Committed           yes
 Stopped             denied on 3/3 nodes in 4.0 ms, fenced 12 ms after the commit
-Followers           services that follow a node's revocations refuse it within 10s
-Offline             tokens for services that never ask have ended within 5m4s
+Followers           services that follow the revocation stream refuse the tokens within 10s
+Offline             tokens for services that verify offline expire within 5m4s
 `, got.out)
 	require.JSONEq(t, killFenced, deputy(t, "", "agent", "kill", "a-1", "-o", "json").out)
 }
@@ -77,9 +77,9 @@ func TestFenceTellsOfNodesThatCouldNotBeAsked(t *testing.T) {
 	newFakeNode(t, map[string]http.HandlerFunc{"POST /api/v1/principals/u@x/revoke": answer(killLeaseExpired)})
 	got := deputy(t, "", "principal", "kill", "u@x")
 	require.Equal(t, exitDone, got.code, got.err)
-	require.Contains(t, got.out, "denied on 2/3 nodes in <0.1 ms, fenced 9.9 s after the commit (1 by the end of its lease)\n")
-	require.Contains(t, got.out, "refuse it by now\n")
-	require.Contains(t, got.out, "have ended by 2026-04-20 08:00Z\n")
+	require.Contains(t, got.out, "denied on 2/3 nodes in <0.1 ms, fenced 9.9 s after the commit (1 by lease expiry)\n")
+	require.Contains(t, got.out, "refuse the tokens by now\n")
+	require.Contains(t, got.out, "expire by 2026-04-20 08:00Z\n")
 }
 
 func TestMissingFenceIsAFailureThatNamesTheNodes(t *testing.T) {
@@ -91,7 +91,7 @@ func TestMissingFenceIsAFailureThatNamesTheNodes(t *testing.T) {
 	require.Equal(t, exitFailed, got.code)
 	require.Contains(t, got.out, "denied on 1/3 nodes in 900 ms, NOT fenced\n")
 	require.NotContains(t, got.out, "Offline", "nothing is promised without a fence")
-	require.Equal(t, "error: it is not fenced: n2, n3 may still act as if nothing had been stopped; ask again, or wait for the lease to run out\n", got.err)
+	require.Equal(t, "error: not fenced: n2, n3 may still accept the revoked tokens; run the command again, or wait until the lease expires\n", got.err)
 
 	got = deputy(t, "", "agent", "kill", "a-1", "-o", "json")
 	require.Equal(t, exitFailed, got.code, "a script sees it by the exit code as well")
@@ -99,7 +99,7 @@ func TestMissingFenceIsAFailureThatNamesTheNodes(t *testing.T) {
 
 	got = deputy(t, "", "session", "end", "ses_1", "--wait", "fenced")
 	require.Equal(t, exitFailed, got.code)
-	require.Contains(t, got.err, "some node may still act")
+	require.Contains(t, got.err, "some node may still accept")
 	require.Equal(t, exitDone, deputy(t, "", "session", "end", "ses_1").code, "who did not ask for a fence misses none")
 }
 
@@ -111,13 +111,13 @@ func TestStopThatIsKeptIsNoCommittedOne(t *testing.T) {
 	got := deputy(t, "", "agent", "revoke", "a-1")
 	require.Equal(t, exitDone, got.code, "it is neither refused nor failed")
 	require.Contains(t, got.out, "Committed           no\n")
-	require.Contains(t, got.err, "not committed: no majority can be reached")
+	require.Contains(t, got.err, "not committed: no majority is reachable")
 
 	got = deputy(t, "", "agent", "kill", "a-1")
 	require.Equal(t, exitFailed, got.code)
 	require.Contains(t, got.out, "Stopped             denied on 1/3 nodes in <0.1 ms\n")
-	require.Contains(t, got.err, "not committed: no majority can be reached")
-	require.Contains(t, got.err, "error: it is not fenced")
+	require.Contains(t, got.err, "not committed: no majority is reachable")
+	require.Contains(t, got.err, "error: not fenced")
 }
 
 func TestDryRunSaysWhatAKillWouldTouch(t *testing.T) {
@@ -133,7 +133,7 @@ Would revoke        agt_a-1#4
 Active delegations  100000 or more
 Agents touched      1 or more
 Principals touched  99000 or more
-And                 every session of the agent, and of sub-agents that run under it: 'deputy session list' has them
+Would end           all sessions of a-1, including those of sub-agents; see 'deputy session list'
 `, got.out)
 }
 
@@ -161,9 +161,9 @@ func TestUnansweredStopMayHaveHappened(t *testing.T) {
 	defer close(release)
 	got := deputy(t, "", "agent", "kill", "a-1", "--timeout", "20ms", "--wait-timeout", "1s")
 	require.Equal(t, exitUnreachable, got.code)
-	require.Equal(t, "error: no answer within 1.02s\nhint: it may have been stopped all the same; ask again: to stop something twice does no harm\n", got.err,
+	require.Equal(t, "error: no answer within 1.02s\nhint: the revocation may have succeeded; it is safe to run the command again\n", got.err,
 		"the fence is waited for beyond --timeout, and the message counts it")
-	require.Contains(t, deputy(t, "", "session", "end", "ses_1", "--timeout", "20ms").err, "no answer within 20ms\nhint: it may have been stopped")
+	require.Contains(t, deputy(t, "", "session", "end", "ses_1", "--timeout", "20ms").err, "no answer within 20ms\nhint: the revocation may have succeeded")
 }
 
 func TestEveryKindOfStopIsToldAlike(t *testing.T) {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -14,38 +13,34 @@ import (
 )
 
 func (a *app) tokenCommand() *cobra.Command {
-	return group(&cobra.Command{
-		Use:     "token",
-		Aliases: []string{"tokens"},
-		Short:   "Tokens: mint, introspect, explain and revoke them",
-	}, a.tokenMint(), a.tokenExchange(), a.tokenIntrospect(), a.tokenExplain(), a.tokenRevoke(), a.tokenKey())
+	r := resource{app: a, path: "token", noun: "token", idName: "TOKEN|-", sample: "-"}
+	return group(&cobra.Command{Use: "token", Aliases: []string{"tokens"}, Short: "Mint, introspect, explain and revoke tokens"},
+		a.tokenMint(), a.tokenExchange(), a.tokenIntrospect(r), a.tokenExplain(r), a.tokenRevoke(r), a.tokenKey())
 }
 
-func (a *app) tokenIntrospect() *cobra.Command {
-	var h holder
-	cmd := &cobra.Command{
-		Use:   "introspect TOKEN|-",
-		Short: "Ask, as an application, whether a token is good for it",
-		Example: `  ` + envClientID + `=zendesk ` + envClientSecret + `=… deputy token introspect eyJhbGciOiJFZERTQSIs…
-  deputy session create --agent support-triage-agent -o json | jq -r .access_token |
-    deputy token introspect - --client-id zendesk --client-secret-file secret`,
-		Args: exactly("the token"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			application, err := h.credentials(a)
-			if err != nil {
-				return err
-			}
-			token, err := a.tokenArgument(args[0])
-			if err != nil {
-				return err
-			}
-			answer, err := c.Introspect(ctx, application, token)
-			if err != nil {
-				return err
-			}
-			return a.show(answer, func(s *sheet) { s.introspection(answer) })
-		}),
+// withToken returns an action that passes the token argument to act. For "-" it reads the token from standard input.
+func (a *app) withToken(act func(in *input, token string) (any, error)) action {
+	return func(in *input) (any, error) {
+		token, err := a.tokenArgument(in.id)
+		if err != nil {
+			return nil, err
+		}
+		return act(in, token)
 	}
+}
+
+func (a *app) tokenIntrospect(r resource) *cobra.Command {
+	const example = "--client-id zendesk --client-secret-file secret < token"
+	var h holder
+	cmd := r.item("introspect", "Check whether a token is active for an application", example, a.withToken(func(in *input, token string) (any, error) {
+		application, err := h.credentials(a)
+		if err != nil {
+			return nil, err
+		}
+		answer, err := in.client.Introspect(in.ctx, application, token)
+		return view{value: answer, draw: func(s *sheet) { s.introspection(answer) }}, err
+	}))
+	cmd.Example += "\n  " + envClientID + "=zendesk " + envClientSecret + "=… deputy token introspect eyJhbGciOiJFZERTQSIs…"
 	h.flags(cmd, "application")
 	return cmd
 }
@@ -53,7 +48,7 @@ func (a *app) tokenIntrospect() *cobra.Command {
 func (s *sheet) introspection(i *wire.Introspection) {
 	s.field("Active", yesNo(i.Active))
 	if !i.Active {
-		s.field("Why", "`deputy token explain` says, to those who may know")
+		s.field("Why", "`deputy token explain` shows the reason to authorized callers")
 		return
 	}
 	s.field("Subject", i.Subject)
@@ -89,29 +84,16 @@ func audience(aud any) string {
 	}
 }
 
-func (a *app) tokenExplain() *cobra.Command {
-	var request wire.ExplainRequest
-	var scopeNames []string
-	cmd := &cobra.Command{
-		Use:     "explain TOKEN|-",
-		Short:   "Say why a token is good or bad",
-		Example: "  deputy token explain eyJhbGciOiJFZERTQSIs… --audience zendesk --scope zendesk.tickets.read",
-		Args:    exactly("the token"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			token, err := a.tokenArgument(args[0])
-			if err != nil {
-				return err
-			}
-			request.Token, request.Scope = token, strings.Join(scopeNames, " ")
-			answer, err := c.Explain(ctx, request)
-			if err != nil {
-				return err
-			}
-			return a.show(answer, func(s *sheet) { s.explanation(answer) })
-		}),
-	}
-	cmd.Flags().StringVar(&request.Audience, "audience", "", "the application or audience URI that would be called")
-	namesVar(cmd.Flags(), &scopeNames, "scope", "a scope that would be needed (repeatable)")
+func (a *app) tokenExplain(r resource) *cobra.Command {
+	const example = "--audience zendesk --scope zendesk.tickets.read < token"
+	var audience string
+	var scopes names
+	cmd := r.item("explain", "Explain why a token is valid or invalid", example, a.withToken(func(in *input, token string) (any, error) {
+		answer, err := in.client.Explain(in.ctx, wire.ExplainRequest{Token: token, Audience: audience, Scope: joined(scopes)})
+		return view{value: answer, draw: func(s *sheet) { s.explanation(answer) }}, err
+	}))
+	cmd.Flags().StringVar(&audience, "audience", "", "check the token for this application or audience URI")
+	cmd.Flags().Var(&scopes, "scope", "check that the token has this scope (repeatable)")
 	return cmd
 }
 
@@ -122,7 +104,7 @@ func (s *sheet) explanation(e *wire.Explanation) {
 	s.field("Detail", e.Detail)
 	if c := e.Claims; c != nil {
 		if !e.Active {
-			s.field("Claims", "what the token says of itself; not to be trusted")
+			s.field("Claims", "copied from an inactive token; do not trust them")
 		}
 		s.field("Issuer", c.Issuer)
 		s.field("Subject", c.Subject)
@@ -135,7 +117,7 @@ func (s *sheet) explanation(e *wire.Explanation) {
 		s.field("Key", c.KeyID)
 	}
 	for _, h := range e.Handles {
-		state := "good"
+		state := "valid"
 		if h.Revoked {
 			state = "revoked"
 			if h.Revocation != nil {
@@ -149,34 +131,19 @@ func (s *sheet) explanation(e *wire.Explanation) {
 	}
 }
 
-func (a *app) tokenRevoke() *cobra.Command {
+func (a *app) tokenRevoke(r resource) *cobra.Command {
+	const example = "--client-id support-triage-agent --client-secret-file secret < token"
 	var h holder
-	cmd := &cobra.Command{
-		Use:     "revoke TOKEN|-",
-		Short:   "End the session of a token, by the credentials of its agent or of an application, or by an API token",
-		Example: "  deputy token revoke - --client-id support-triage-agent --client-secret-file secret < token",
-		Args:    exactly("the token"),
-		RunE: a.does(func(ctx context.Context, c *client.Client, args []string) error {
-			var who client.Credentials // none: the API token
-			if h != (holder{}) || os.Getenv(envClientID) != "" {
-				var err error
-				if who, err = h.credentials(a); err != nil {
-					return err
-				}
+	cmd := r.item("revoke", "End the session of a token", example, a.withToken(func(in *input, token string) (_ any, err error) {
+		var caller client.Credentials // if empty, the client sends the API token
+		if h != (holder{}) || os.Getenv(envClientID) != "" {
+			if caller, err = h.credentials(a); err != nil {
+				return nil, err
 			}
-			token, err := a.tokenArgument(args[0])
-			if err != nil {
-				return err
-			}
-			if err := c.RevokeToken(ctx, who, token); err != nil {
-				return err
-			}
-			done := struct {
-				Revoked bool `json:"revoked"`
-			}{true}
-			return a.show(done, func(s *sheet) { s.field("Revoked", "yes") })
-		}),
-	}
+		}
+		return summary(map[string]bool{"revoked": true}, "Revoked", "yes"), in.client.RevokeToken(in.ctx, caller, token)
+	}))
+	cmd.Long = "End the session of a token. Authenticate as its agent, as an application, or with an API token."
 	h.flags(cmd, "client")
 	return cmd
 }

@@ -2,40 +2,32 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/deputy-id/deputy/api/wire"
-	"github.com/deputy-id/deputy/client"
 )
 
-func (a *app) clusterFinishUpgrade() *cobra.Command {
-	return &cobra.Command{
-		Use:   "finish-upgrade",
-		Short: "Begin to use what the new version adds, once every node runs it",
-		Long: `After an upgrade the cluster goes on writing the format of the version before, so that every node can go back to it.
-This command ends that: what the new version adds can be used, and no node can go back. It does nothing while a node
-can't read the new format, or does not answer.`,
-		Example: `  deputy cluster status
-  deputy cluster finish-upgrade`,
-		Args: exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			change, err := c.FinishUpgrade(ctx)
-			if err != nil {
-				return err
-			}
-			for _, warning := range change.Warnings {
-				a.note("warning: %s", printable(warning))
-			}
-			return a.show(change, func(s *sheet) { s.field("Upgrade", "finished; no node can go back to the version before") })
-		}),
-	}
+func (a *app) clusterFinishUpgrade(r resource) *cobra.Command {
+	cmd := r.command("finish-upgrade", "Enable the features of a new version once every node runs it", "", func(in *input) (any, error) {
+		change, err := in.client.FinishUpgrade(in.ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, warning := range change.Warnings {
+			a.note("warning: %s", warning)
+		}
+		return summary(change, "Upgrade", "finished; no node can return to the previous version"), nil
+	})
+	cmd.Long = `After an upgrade, the cluster still writes the previous format, so that you can downgrade any node. This command
+switches to the new format and enables the new features. Afterwards you cannot downgrade. The command changes nothing
+if a node is unreachable or cannot read the new format; 'deputy cluster status' shows such nodes.`
+	return cmd
 }
 
-// formatText says which format the cluster writes, and what keeps it from the next.
+// formatText reports which format the cluster writes, and what keeps it from the next.
 func formatText(nodes []wire.NodeStatus) string {
 	var format, newest int64
 	for i := range nodes {
@@ -56,10 +48,10 @@ func formatText(nodes []wire.NodeStatus) string {
 	if behind != nil {
 		return fmt.Sprintf("%d; %d once %s can read it", format, newest, strings.Join(behind, ", "))
 	}
-	return fmt.Sprintf("%d; every node can read %d: deputy cluster finish-upgrade begins it", format, newest)
+	return fmt.Sprintf("%d; every node can read %d: run deputy cluster finish-upgrade", format, newest)
 }
 
-// versionText is the version of a node's binary. The first release does not say it.
+// versionText is the version of a node's binary. The first release does not report it.
 func versionText(n *wire.NodeStatus) string {
 	if n.Error != "" {
 		return ""

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -26,8 +27,8 @@ func version() string {
 	return versionOf(info, buildCommit)
 }
 
-// versionOf reads what the go command has stamped into a binary. `go install …@VERSION` says the version and no commit. In a
-// checkout it says both, and the version is made up from the commit where that has no tag.
+// versionOf reads what the go command has stamped into a binary. `go install …@VERSION` records the version and no commit. In a
+// checkout it records both, and the version is made up from the commit where that has no tag.
 func versionOf(info *debug.BuildInfo, commit string) string {
 	const short = 12
 	revision, changed := "", ""
@@ -56,11 +57,7 @@ func (a *app) versionCommand() *cobra.Command {
 		Short:   "Show the version of this binary",
 		Example: "  deputy version -o json",
 		Args:    exactly(),
-		RunE: func(*cobra.Command, []string) error {
-			if err := a.checkFormat(); err != nil {
-				return err
-			}
-			a.started = true
+		RunE: a.local(func(context.Context, []string) error {
 			v := struct {
 				Version string `json:"version"`
 				Go      string `json:"go"`
@@ -71,6 +68,6 @@ func (a *app) versionCommand() *cobra.Command {
 				s.field("Go", v.Go)
 				s.field("System", v.System)
 			})
-		},
+		}),
 	}
 }

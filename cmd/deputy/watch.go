@@ -15,32 +15,25 @@ import (
 	"github.com/deputy-id/deputy/client"
 )
 
-// watchPatience is how long a watch goes on by itself: until somebody ends it.
+// watchPatience is how long a watch may run: in practice, until it is interrupted.
 const watchPatience = 10 * 365 * 24 * time.Hour
 
-func (a *app) revocationWatch() *cobra.Command {
+func (a *app) revocationWatch(r resource) *cobra.Command {
 	var o client.WatchOptions
-	cmd := &cobra.Command{
-		Use:   "watch",
-		Short: "Print what is revoked, as it is, until interrupted",
-		Long: `Follow the revocation set and print every handle as it is denied and as it is committed. Where the node is lost
-it goes on at another one, from where it was.
+	cmd := r.command("watch", "Print revocations as they happen, until interrupted", "\n-o json | jq -r '.entries[]?.handle'", func(in *input) (any, error) {
+		err := in.client.Watch(in.ctx, o, a.showEvent)
+		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) && in.ctx.Err() != nil {
+			return nil, nil // an interrupt is the normal end
+		}
+		return nil, err
+	})
+	cmd.Long = `Follow the revocation set and print each handle when it is denied and when it is committed. If the node fails,
+the command resumes at another node.
 
-It begins with the whole set. As a table that is one line; as JSON, one object a line, all of it. --from begins behind an
-index instead, if the node still has what came since.`,
-		Example: `  deputy revocation watch
-  deputy revocation watch -o json | jq -r '.entries[]?.handle'`,
-		Args: exactly(),
-		RunE: a.does(func(ctx context.Context, c *client.Client, _ []string) error {
-			err := c.Watch(ctx, o, a.showEvent)
-			if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil {
-				return nil // it was asked to end
-			}
-			return err
-		}),
-	}
+The output starts with the whole set: a table shows its size, and JSON shows all entries, one object per line.
+With --from, the output starts after that log index, if the node still has the later events.`
 	a.waits(cmd, watchPatience)
-	cmd.Flags().Uint64Var(&o.From, "from", 0, "index up to which all is known")
+	cmd.Flags().Uint64Var(&o.From, "from", 0, "start after this log index")
 	return cmd
 }
 
@@ -60,32 +53,32 @@ func (a *app) showEvent(e *client.RevocationEvent) error {
 		}
 		return writeYAML(a.out, e)
 	}
-	var says string
+	var text string
 	switch e.Type {
 	case wire.EventOpen:
-		says = "following " + e.Node
+		text = "following " + e.Node
 		if e.Resumed {
-			says += ", from where it was"
+			text += ", resumed"
 		}
 	case wire.EventSnapshot:
 		return nil
 	case wire.EventSynced:
-		says = fmt.Sprintf("%d handles are revoked so far", e.Count)
+		text = fmt.Sprintf("%d handles are revoked so far", e.Count)
 	case wire.EventPurge:
-		says = "forgotten: what expired by " + e.Before.String()
+		text = "removed the entries that expired by " + e.Before.String()
 	case wire.EventEnd:
-		says = e.Detail
+		text = e.Detail
 	default:
 		var handles []string
 		for i := range e.Entries {
 			handles = append(handles, string(e.Entries[i].Handle))
 		}
-		says = strings.Join(handles, " ")
+		text = strings.Join(handles, " ")
 	}
 	index := ""
 	if e.Index > 0 {
 		index = strconv.FormatUint(e.Index, 10)
 	}
-	_, err := fmt.Fprintf(a.out, "%s  %-7s  %7s  %s\n", a.now().UTC().Format("15:04:05.000"), printable(e.Type), index, printable(says))
+	_, err := fmt.Fprintf(a.out, "%s  %-7s  %7s  %s\n", a.now().UTC().Format("15:04:05.000"), printable(e.Type), index, printable(text))
 	return err
 }

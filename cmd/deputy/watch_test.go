@@ -66,7 +66,7 @@ func TestWatchPrintsWhatIsRevoked(t *testing.T) {
 \S+  synced         7  1 handles are revoked so far
 \S+  deny              agt_mailer#3
 \S+  commit         9  agt_mailer#3 ses_b
-\S+  purge         10  forgotten: what expired by 2026-04-17T08:00:00.000Z
+\S+  purge         10  removed the entries that expired by 2026-04-17T08:00:00.000Z
 \S+  end               this node shuts down; follow another
 $`, got.out)
 	require.Equal(t, "from=3", n.calls[0].query)

@@ -76,7 +76,7 @@ func textStyle(text string) yaml.Style {
 }
 
 // isPlain reports whether a text needs no quotes in any version of YAML: it begins with a letter, so that it is no number,
-// time or sign, is none of the words that stand for something else, and has no character with a meaning of its own there.
+// time or sign, is none of the words that mean something else, and has no character with a meaning of its own there.
 func isPlain(text string) bool {
 	if text == "" || !isLetter(text[0]) || slices.Contains(yamlWords, strings.ToLower(text)) {
 		return false

@@ -133,5 +133,5 @@ func verifyLog(t *testing.T, n *node, root string) {
 	cmd.Env = append(os.Environ(), "DEPUTY_ADDR="+n.url(), "DEPUTY_TOKEN="+root)
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	require.Contains(t, string(out), "The log is whole.")
+	require.Contains(t, string(out), "The log is intact.")
 }
