@@ -1,15 +1,24 @@
-# `make help` says what there is. Everything runs without root; the tools come with the clone.
+# `make help` lists the targets. Only `make robustness` needs root.
 
 SHELL         := bash
 .SHELLFLAGS   := -euo pipefail -c
 .DEFAULT_GOAL := help
 
 GO    ?= go
-TOOL  := $(GO) tool -modfile=tools/go.mod
+TOOLS := bin/tools
 BIN   := bin/deputy
 DATA  := .deputy
-# Stamp the commit into the binary, but build outside a repository too, or in somebody else's.
+# Stamp the commit into the binary if git can read the repository.
 VCS   := $(shell git status >/dev/null 2>&1 && echo auto || echo false)
+
+# The build cache is keyed by flags. All targets, and the builds that tests start, therefore use the same ones.
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+
+# The modules of go.work. The pattern ./... stops at a module's boundary.
+MODULES  := . $(patsubst %/go.mod,./%,$(wildcard test/*/go.mod))
+PACKAGES := $(addsuffix /...,$(MODULES))
+# The libraries in the binary, with their versions.
+LIBRARIES := $(GO) list -deps -f '{{.Module}}' ./cmd/deputy | sort -u
 
 FUZZTIME     ?= 60s
 BENCHTIME    ?= 1s
@@ -40,10 +49,10 @@ CONCURRENT := ./revocation/... ./proofs/... ./tokens/... ./fsm/... ./cluster/...
 # The go command stamps nothing in a second worktree of a repository.
 COMMIT := $(shell git rev-parse --short=12 HEAD 2>/dev/null | tr -d '\n' && (git diff --quiet HEAD 2>/dev/null || echo +changes))
 
-.PHONY: build run test record race cover fuzz fuzz-long bench microbench lint fmt check faults idle robustness sim upgrade testdata chains mutants long clean help
+.PHONY: build run test record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults idle robustness sim upgrade testdata chains mutants long clean help
 
 build: ## build ./bin/deputy
-	$(GO) build -trimpath -buildvcs=$(VCS) -ldflags '-X main.buildCommit=$(COMMIT)' -o $(BIN) ./cmd/deputy
+	$(GO) build -buildvcs=$(VCS) -ldflags '-X main.buildCommit=$(COMMIT)' -o $(BIN) ./cmd/deputy
 
 run: build ## three nodes on this machine, step by step; Ctrl-C ends them, the data stays in ./.deputy
 	@exec ./$(BIN) demo --dir $(DATA)
@@ -51,7 +60,7 @@ run: build ## three nodes on this machine, step by step; Ctrl-C ends them, the d
 # `make lint` vets all packages, so the tests don't do it again. What one goroutine plays by itself is played less under
 # the race detector, which has nothing to find in it; the lines after the first play all of it.
 test: ## all tests with the race detector; three to five minutes on two cores, once all is compiled
-	GORACE="atexit_sleep_ms=100 $(GORACE)" $(GO) test -race -vet=off -p $(TEST_PACKAGES) $(LONGEST) ./...
+	GORACE="atexit_sleep_ms=100 $(GORACE)" $(GO) test -race -vet=off -p $(TEST_PACKAGES) $(LONGEST) $(PACKAGES)
 	$(GO) test -vet=off ./audit/ ./fsm/ ./policy/ ./revocation/ ./sessions/
 	$(GO) test -vet=off -run 'Allocat|HundredThousandHandles|NobodySpeaks|FreshForHours|DenyFlood' ./api/ ./client/ ./cluster/
 
@@ -96,16 +105,23 @@ bench: build ## BENCH_RUNS (3) runs of each benchmark but of latency, and their 
 	./$(BIN) bench scale --agents 100000 --delegations 1000000
 
 microbench: ## micro-benchmarks with allocations
-	$(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) ./...
+	$(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(PACKAGES)
 
-lint: ## formatting, go vet, staticcheck
-	@unformatted=$$($(TOOL) gofumpt -l .); \
+tools:
+	@GOWORK=off $(GO) -C tools build -buildvcs=false -o $(abspath $(TOOLS))/ tool
+
+lint: tools ## check formatting and library versions; run go vet and staticcheck
+	@diff <(GOWORK=off $(LIBRARIES)) <($(LIBRARIES)) || { echo "a test module raises a library of the product; raise it in go.mod too"; exit 1; }
+	@unformatted=$$($(TOOLS)/gofumpt -l .); \
 	if [ -n "$$unformatted" ]; then echo "not formatted (make fmt does it):"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet ./...
-	$(TOOL) staticcheck ./...
+	$(GO) vet $(PACKAGES)
+	$(TOOLS)/staticcheck $(PACKAGES)
 
-fmt: ## format what is not
-	$(TOOL) gofumpt -w .
+tidy: ## update go.mod and go.sum of every module
+	for module in $(MODULES); do $(GO) -C $$module mod tidy; done
+
+fmt: tools ## format the code
+	$(TOOLS)/gofumpt -w .
 
 check: lint test ## what a change must pass
 

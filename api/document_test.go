@@ -2,36 +2,35 @@ package api
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
+	"fmt"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
-	"github.com/getkin/kin-openapi/openapi3"
-	"github.com/getkin/kin-openapi/openapi3filter"
-	"github.com/getkin/kin-openapi/routers"
-	"github.com/getkin/kin-openapi/routers/gorillamux"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/api/wire"
 )
 
-// document is the OpenAPI document; it is the same for every API, and slow to read.
+// document checks responses against the OpenAPI document. test/interop validates the document itself.
 type document struct {
-	router routers.Router
+	Paths map[string]map[string]struct { // by path template and method
+		Responses map[string]struct{ Headers, Content map[string]json.RawMessage }
+	}
 
 	mu       sync.Mutex
-	compiler *jsonschema.Compiler
-	bodies   map[string]*jsonschema.Schema // by where they are in the document; compiling one costs more than all it is used for
+	compiler *jsonschema.Compiler // caches what it has compiled
 }
 
 const documentURL = "https://deputy.example/openapi.json"
 
+// published is shared by all tests, because every API has the same document and compiling it is slow.
 var published struct {
 	once sync.Once
 	document
@@ -40,10 +39,7 @@ var published struct {
 
 func documentOf(t testing.TB, a *API) *document {
 	t.Helper()
-	published.once.Do(func() {
-		openapi3filter.RegisterBodyDecoder(wire.ContentTypeIntrospection, openapi3filter.FileBodyDecoder)
-		published.err = published.read(a)
-	})
+	published.once.Do(func() { published.err = published.read(a) })
 	require.NoError(t, published.err)
 	return &published.document
 }
@@ -53,57 +49,89 @@ func (d *document) read(a *API) error {
 	if err != nil {
 		return err
 	}
-	loader := openapi3.NewLoader()
-	parsed, err := loader.LoadFromData(described.text)
-	if err != nil {
-		return err
-	}
-	if err := parsed.Validate(loader.Context); err != nil {
-		return err
-	}
-	if d.router, err = gorillamux.NewRouter(parsed); err != nil {
+	if err := json.Unmarshal(described.text, d); err != nil {
 		return err
 	}
 	whole, err := jsonschema.UnmarshalJSON(bytes.NewReader(described.text))
 	if err != nil {
 		return err
 	}
-	d.compiler, d.bodies = jsonschema.NewCompiler(), map[string]*jsonschema.Schema{}
-	d.compiler.DefaultDraft(jsonschema.Draft2020) // which the schemas of OpenAPI 3.1 are
+	d.compiler = jsonschema.NewCompiler()
+	d.compiler.DefaultDraft(jsonschema.Draft2020) // the dialect of OpenAPI 3.1
 	d.compiler.AssertFormat()
 	return d.compiler.AddResource(documentURL, whole)
 }
 
-// body returns the schema of what a route answers.
-func (d *document) body(t testing.TB, route *routers.Route, status int, media string) *jsonschema.Schema {
-	t.Helper()
-	answers := strconv.Itoa(status)
-	if route.Operation.Responses.Status(status) == nil {
-		answers = "default"
+// template returns the documented path of a request, or "". A literal segment wins over a parameter.
+func (d *document) template(request *http.Request) (best string) {
+	segments := strings.Split(request.URL.EscapedPath(), "/")
+	matches := func(want, got string) bool { return want == got || strings.HasPrefix(want, "{") && got != "" }
+	for path, methods := range d.Paths {
+		_, ok := methods[strings.ToLower(request.Method)]
+		if ok && slices.EqualFunc(strings.Split(path, "/"), segments, matches) && (best == "" || path < best) {
+			best = path // "{" sorts after all letters
+		}
 	}
-	path := []string{"paths", route.Path, strings.ToLower(route.Method), "responses", answers, "content", media, "schema"}
-	for i := range path {
-		path[i] = strings.NewReplacer("~", "~0", "/", "~1", "{", "%7B", "}", "%7D").Replace(path[i])
-	}
-	at := documentURL + "#/" + strings.Join(path, "/")
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	schema, ok := d.bodies[at]
-	if !ok {
-		var err error
-		schema, err = d.compiler.Compile(at)
-		require.NoError(t, err)
-		d.bodies[at] = schema
-	}
-	return schema
+	return best
 }
 
-// conforms holds every answer to the document.
+// validate checks JSON text against the schema at a position in the document.
+func (d *document) validate(text []byte, position ...string) error {
+	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
+	if err != nil {
+		return err
+	}
+	escape := strings.NewReplacer("~", "~0", "/", "~1", "{", "%7B", "}", "%7D")
+	url := documentURL + "#"
+	for _, name := range position {
+		url += "/" + escape.Replace(name)
+	}
+	d.mu.Lock()
+	schema, err := d.compiler.Compile(url)
+	d.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return schema.Validate(value)
+}
+
+// check returns an error unless the document allows the status, headers, media type and body of a response.
+func (d *document) check(request *http.Request, status int, header http.Header, body []byte) error {
+	path, method, code := d.template(request), strings.ToLower(request.Method), strconv.Itoa(status)
+	responses := d.Paths[path][method].Responses
+	if status >= http.StatusBadRequest {
+		code = "default"
+	}
+	response, ok := responses[code]
+	if !ok {
+		return fmt.Errorf("status %d is not documented", status)
+	}
+	position := []string{"paths", path, method, "responses", code}
+	for name := range response.Headers {
+		for _, value := range header.Values(name) {
+			if err := d.validate([]byte(strconv.Quote(value)), append(position, "headers", name, "schema")...); err != nil {
+				return fmt.Errorf("header %s: %w", name, err)
+			}
+		}
+	}
+	if len(response.Content) == 0 && len(body) == 0 {
+		return nil
+	}
+	media, _, err := mime.ParseMediaType(header.Get("Content-Type"))
+	if err != nil || response.Content[media] == nil {
+		return fmt.Errorf("media type %q is not documented", header.Get("Content-Type"))
+	}
+	if !strings.HasSuffix(media, "json") {
+		return nil
+	}
+	return d.validate(body, append(position, "content", media, "schema")...)
+}
+
+// conforms checks a response. The test client calls it for every request.
 func (n *node) conforms(request *http.Request, a answer) {
 	n.t.Helper()
 	require.NotEmpty(n.t, a.Header.Get(wire.HeaderRequestID), "every answer has a request id")
-	route, params, err := n.document.router.FindRoute(request)
-	if err != nil { // no such path or method: a problem all the same
+	if n.document.template(request) == "" { // an unknown path or method still gets a well-formed error
 		switch {
 		case request.Method == http.MethodHead || request.Method == http.MethodOptions || a.Status < 300:
 		case strings.Contains(request.URL.Path, "/oauth2/"):
@@ -115,19 +143,17 @@ func (n *node) conforms(request *http.Request, a answer) {
 		}
 		return
 	}
-	input := &openapi3filter.ResponseValidationInput{
-		RequestValidationInput: &openapi3filter.RequestValidationInput{Request: request, PathParams: params, Route: route},
-		Status:                 a.Status, Header: a.Header,
-		Options: &openapi3filter.Options{IncludeResponseStatus: true, AuthenticationFunc: openapi3filter.NoopAuthenticationFunc},
-	}
-	input.SetBodyBytes(a.Body)
-	media, _, err := mime.ParseMediaType(a.Header.Get("Content-Type"))
-	input.Options.ExcludeResponseBody = media == MediaHTML
-	if err == nil && strings.HasSuffix(media, "json") && len(a.Body) > 0 {
-		input.Options.ExcludeResponseBody = true
-		body, err := jsonschema.UnmarshalJSON(bytes.NewReader(a.Body))
-		require.NoError(n.t, err, "%s %s: %s", request.Method, request.URL.Path, a.Body)
-		require.NoError(n.t, n.document.body(n.t, route, a.Status, media).Validate(body), "%s %s: %s", request.Method, request.URL.Path, a.Body)
-	}
-	require.NoError(n.t, openapi3filter.ValidateResponse(context.Background(), input), "%s %s: %s", request.Method, request.URL.Path, a.Body)
+	require.NoError(n.t, n.document.check(request, a.Status, a.Header, a.Body), "%s %s: %s", request.Method, request.URL.Path, a.Body)
+}
+
+func TestUndocumentedResponsesAreNoticed(t *testing.T) {
+	d := newGroup(t, 1).nodes[0].document
+	request, err := http.NewRequest(http.MethodGet, "/api/v1/agents/mailer", nil)
+	require.NoError(t, err)
+	header := http.Header{"Content-Type": {ContentTypeJSON}}
+	require.ErrorContains(t, d.check(request, http.StatusCreated, header, nil), "status 201")
+	require.ErrorContains(t, d.check(request, http.StatusNotFound, header, nil), "media type")
+	require.ErrorContains(t, d.check(request, http.StatusOK, header, []byte(`{"id":1}`)), "want string")
+	header.Set(wire.HeaderFresh, "maybe")
+	require.ErrorContains(t, d.check(request, http.StatusOK, header, nil), "header "+wire.HeaderFresh)
 }

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/api/wire"
@@ -114,21 +113,8 @@ func (n *node) follow(query string, options ...option) *follower {
 	require.Equal(n.t, MediaEvents, response.Header.Get("Content-Type"))
 	require.Equal(n.t, "no-store", response.Header.Get("Cache-Control"))
 	f := &follower{t: n.t, cancel: cancel, done: make(chan struct{}), have: map[identity.Handle]wire.RevokedHandle{}, moved: make(chan struct{})}
-	route, params, err := n.document.router.FindRoute(request)
-	require.NoError(n.t, err)
-	require.NoError(n.t, openapi3filter.ValidateResponse(ctx, &openapi3filter.ResponseValidationInput{
-		RequestValidationInput: &openapi3filter.RequestValidationInput{Request: request, PathParams: params, Route: route},
-		Status:                 response.StatusCode, Header: response.Header,
-		Options: &openapi3filter.Options{IncludeResponseStatus: true, ExcludeResponseBody: true, AuthenticationFunc: openapi3filter.NoopAuthenticationFunc},
-	}))
-	schema := route.Spec.Components.Schemas["RevocationEvent"].Value
-	check := func(data []byte) error {
-		var v any
-		if err := json.Unmarshal(data, &v); err != nil {
-			return err
-		}
-		return schema.VisitJSON(v)
-	}
+	require.NoError(n.t, n.document.check(request, response.StatusCode, response.Header, nil))
+	check := func(data []byte) error { return n.document.validate(data, "components", "schemas", "RevocationEvent") }
 	go func() {
 		defer close(f.done)
 		defer response.Body.Close()

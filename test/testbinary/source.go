@@ -61,9 +61,9 @@ func unpack(archive io.Reader, into string) error {
 	}
 }
 
-// Build makes the binary at path, without the race detector.
+// Build makes the binary at path, without the race detector. It inherits GOFLAGS, so it shares the tests' build cache.
 func (s *Source) Build(path string) error {
-	arguments := []string{"build", "-race=false", "-buildvcs=false", "-trimpath", "-o", path}
+	arguments := []string{"build", "-race=false", "-buildvcs=false", "-o", path}
 	if len(s.Edits) > 0 {
 		overlay, err := s.overlay(path + ".edits")
 		if err != nil {
@@ -73,6 +73,7 @@ func (s *Source) Build(path string) error {
 	}
 	build := exec.Command("go", append(arguments, command)...)
 	build.Dir = s.Dir
+	build.Env = append(os.Environ(), "GOWORK=off") // the tree's own go.mod selects the libraries
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("building deputy: %w\n%s", err, out)
 	}

@@ -33,7 +33,11 @@ func (w *Workshop) Binary() (path string, err error) {
 }
 
 func (w *Workshop) build() (path string, err error) {
-	if err := listSources(); err != nil {
+	root, err := repositoryRoot()
+	if err != nil {
+		return "", err
+	}
+	if err := listSources(root); err != nil {
 		return "", err
 	}
 	if path := os.Getenv("DEPUTY_BIN"); path != "" {
@@ -43,29 +47,33 @@ func (w *Workshop) build() (path string, err error) {
 		return "", err
 	}
 	path = filepath.Join(w.folder, "deputy")
-	return path, new(Source).Build(path)
+	return path, (&Source{Dir: root}).Build(path)
 }
 
-// listSources lists the folders of the module. The go command keeps the result of a test until something changes that the
-// test has read, and what a binary is made of is read by another process.
-func listSources() error {
+// repositoryRoot returns the folder of the product's module. The calling test may be in a module below it.
+func repositoryRoot() (string, error) {
 	root, err := os.Getwd()
 	if err != nil {
-		return err
+		return "", err
 	}
 	for {
-		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
-			break
+		if _, err := os.Stat(filepath.Join(root, "go.work")); err == nil {
+			return root, nil
 		}
 		parent := filepath.Dir(root)
 		if parent == root {
-			return errors.New("no folder above this one has a go.mod")
+			return "", errors.New("no folder above this one has a go.work")
 		}
 		root = parent
 	}
+}
+
+// listSources reads all source folders, so that a change in them invalidates the cached test result.
+// The go command tracks only what the test process reads, and another process builds the binary.
+func listSources(root string) error {
 	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // somebody's temporary file
+			return nil // a temporary file
 		}
 		if err == nil && entry.IsDir() && path != root && (entry.Name()[0] == '.' || entry.Name() == "bin") {
 			return fs.SkipDir
