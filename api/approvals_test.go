@@ -107,7 +107,7 @@ func TestWhoAskedCannotApproveAndWhoApprovedCannotUse(t *testing.T) {
 	require.Equal(t, first.ApprovalID, start(both).refused(identity.CodeApprovalRequired).ApprovalID)
 	approve := "/api/v1/approvals/" + first.ApprovalID + "/approve"
 	refused := n.send("POST", approve, nil, token(both)).refused(identity.CodeForbidden)
-	require.Contains(t, refused.Detail, "somebody else has to decide")
+	require.Contains(t, refused.Detail, "another caller has to decide")
 	require.Contains(t, refused.Hint, "another person")
 	require.Contains(t, n.send("POST", approve, nil, token(triageRuntime)).refused(identity.CodeForbidden).Detail, "approver")
 	n.approve(first.ApprovalID, "approve")

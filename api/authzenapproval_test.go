@@ -147,7 +147,7 @@ func TestUsesOfToolApprovalsThatAreRefused(t *testing.T) {
 	both := "dpt_both-roles-of-the-tests"
 	p.addToken(t, both, identity.APIToken{Name: "both", Roles: []identity.Role{identity.RoleApprover, identity.RoleRuntime}, Agents: []string{"bookkeeper"}})
 	own := p.denied(n, p.call("send", "own", ""), token(both)).Task.ID
-	require.Contains(t, n.send("POST", "/api/v1/approvals/"+own+"/approve", nil, token(both)).refused(identity.CodeForbidden).Detail, "somebody else has to decide")
+	require.Contains(t, n.send("POST", "/api/v1/approvals/"+own+"/approve", nil, token(both)).refused(identity.CodeForbidden).Detail, "another caller has to decide")
 	// Nor use the yes that they have given to somebody else.
 	others := p.denied(n, p.call("send", "others", ""), as).Task.ID
 	ok[wire.Approval](n.send("POST", "/api/v1/approvals/"+others+"/approve", nil, token(both)), 200)

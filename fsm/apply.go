@@ -212,7 +212,7 @@ func (s *state) dispatch(b Body) (any, *identity.Error) {
 	case ConsumeApproval:
 		return value(s.consumeApproval(b))
 	default:
-		return nil, invalid("a %s may not stand here", b.Type())
+		return nil, invalid("a %s is not allowed here", b.Type())
 	}
 }
 

@@ -89,7 +89,7 @@ func (s *state) keepsAdmin(ended []*identity.APIToken) *identity.Error {
 		WithHint("create another one first: deputy api-token create --role admin")
 }
 
-// endAPIToken deletes a token whose handle was revoked. The last one with role admin stays, or nobody could
+// endAPIToken deletes a token whose handle was revoked. The last one with role admin stays, or no caller could
 // ever make another: it goes when there is one. Until then its entry does not expire (see expiryOf).
 func (s *state) endAPIToken(id string) (known bool) {
 	t, ok := first[identity.APIToken](s.rows(), tableAPITokens, indexID, id)
@@ -114,7 +114,7 @@ func (s *state) dropAPIToken(t *identity.APIToken) {
 	s.apiTokens--
 }
 
-// isLastAdmin reports whether nobody would have role admin without this token.
+// isLastAdmin reports whether no token would have role admin without this token.
 func (s *state) isLastAdmin(t *identity.APIToken) bool {
 	return t.Has(identity.RoleAdmin) && count(s.rows(), tableAPITokens, func(o *identity.APIToken) bool {
 		return o.ID != t.ID && o.Has(identity.RoleAdmin) && o.ActiveAt(s.time)

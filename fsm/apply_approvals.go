@@ -57,7 +57,7 @@ func (s *state) decideApproval(b DecideApproval) (*identity.Approval, *identity.
 	takesBack := old.Status == identity.ApprovalApproved && !b.Approve
 	switch {
 	case b.Approve && old.WasAskedBy(s.by):
-		return nil, identity.Errorf(identity.CodeForbidden, "%s has asked for approval %s itself; somebody else has to decide", s.by, old.ID).
+		return nil, identity.Errorf(identity.CodeForbidden, "%s has asked for approval %s itself; another caller has to decide", s.by, old.ID).
 			WithHint("have another person approve it, with an API token of their own that has role approver")
 	case s.time >= old.Expires && (old.Status == identity.ApprovalPending || takesBack):
 		return nil, identity.Errorf(identity.CodeConflict, "approval %s has expired at %s", old.ID, old.Expires).
@@ -97,7 +97,7 @@ func (s *state) consumeApproval(b ConsumeApproval) (*identity.Approval, *identit
 	case s.time >= old.Expires:
 		return nil, identity.Errorf(identity.CodeConflict, "approval %s has expired at %s", old.ID, old.Expires).WithHint("ask again")
 	case old.DecidedBy == s.by:
-		return nil, identity.Errorf(identity.CodeForbidden, "%s has given approval %s itself; somebody else has to use it", s.by, old.ID)
+		return nil, identity.Errorf(identity.CodeForbidden, "%s has given approval %s itself; another caller has to use it", s.by, old.ID)
 	}
 	a := *old
 	a.Status, a.UsedBy, a.UsedFor, a.Used = identity.ApprovalConsumed, s.texts.intern(s.by), b.For, s.time
@@ -117,7 +117,7 @@ func (s *state) dropApproval(a *identity.Approval) {
 	s.approvalsRevision = s.index
 }
 
-// pendingOf counts what nobody has decided yet for an agent.
+// pendingOf counts the undecided approvals for an agent.
 func (s *state) pendingOf(agent string) (n int) {
 	ascendApprovals(s.approvalsByBinding.work, agent+"\x00", func(a *identity.Approval) bool {
 		if a.Status == identity.ApprovalPending && s.time < a.Expires {
@@ -129,7 +129,7 @@ func (s *state) pendingOf(agent string) (n int) {
 }
 
 // dropFinishedApproval makes room where the table is full: the oldest goes of which nothing can come any more. One that
-// was denied and has not expired stays, as it still answers whoever asks again.
+// was denied and has not expired stays, as it still answers a caller that asks again.
 func (s *state) dropFinishedApproval() bool {
 	var finished *identity.Approval
 	s.approvals.work.Scan(func(n named[*identity.Approval]) bool {

@@ -141,7 +141,7 @@ func memberRemoved(m *identity.Member) *identity.Error {
 		WithHint("join with an empty data folder and a new id")
 }
 
-// openJoinToken returns the token if the node may use it, be it again.
+// openJoinToken returns the token if the node may use it, even a second time.
 func (s *state) openJoinToken(hash []byte, known *identity.Member) (*identity.JoinToken, *identity.Error) {
 	const hint = "make a new one on a member: deputy cluster join-token"
 	token, ok := first[identity.JoinToken](s.rows(), tableJoinTokens, indexHash, string(hash))

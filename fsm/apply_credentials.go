@@ -105,7 +105,7 @@ func (s *state) removeCredential(b RemoveCredential) (*Revoked, *identity.Error)
 	return &Revoked{Handles: []identity.Handle{h}, Known: true}, nil
 }
 
-// dropCredential takes a credential from whoever has it.
+// dropCredential takes a credential from its owner.
 func (s *state) dropCredential(id string) (known bool) {
 	owner, ok := find(s.owners.work, id)
 	if !ok {

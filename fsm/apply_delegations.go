@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"unique"
-
-	"github.com/deputy-id/deputy/identity"
-)
+import "github.com/deputy-id/deputy/identity"
 
 // createDelegation's value is the *record, which the receipt keeps and shown() turns into a delegation.
 func (s *state) createDelegation(b CreateDelegation) (*record, *identity.Error) {
@@ -50,12 +46,7 @@ func (s *state) createDelegation(b CreateDelegation) (*record, *identity.Error) 
 	if !known {
 		s.putPrincipal(p)
 	}
-	r := &record{
-		id: uuid, agent: agent.text, scopes: unique.Make(string(d.Scopes)),
-		principal: p.ID, reason: s.texts.intern(d.Reason), created: s.stamp(d.Created), expires: d.Expires,
-		revision: s.index, made: s.generation, maxHops: d.MaxHops, by: unique.Make(s.maker()),
-	}
-	r.setOrigin(unique.Make(d.Origin))
+	r := s.newRecord(uuid, d, agent, p)
 	s.delegations.add(r)
 	return r, nil
 }

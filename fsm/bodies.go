@@ -153,14 +153,6 @@ type DeleteApplication struct {
 	IfRevision uint64 `codec:"ir,omitempty"` // since format 2
 }
 
-// CreateDelegation lends. EnsurePrincipal makes the principal where there is none. Regrant says that the
-// principal or an admin grants, which lifts the bar that a withdrawal sets. Value: *identity.Delegation.
-type CreateDelegation struct {
-	Delegation      identity.Delegation `codec:"d"`
-	EnsurePrincipal bool                `codec:"ep,omitempty"`
-	Regrant         bool                `codec:"rg,omitempty"`
-}
-
 // WithdrawDelegation ends a delegation, denies all that rests on it, and bars new ones between the same
 // principal and agent until one is granted with Regrant. Value: *DelegationChange.
 type WithdrawDelegation struct {
@@ -174,7 +166,7 @@ type WithdrawDelegation struct {
 // a signing key dropped, and an agent or principal at that generation gets the next one. One that has not reached the
 // generation yet is killed, and the generation that it had is denied, too. Value: *Revoked, with all that was denied.
 //
-// The last API token with role admin is denied but kept, as nobody could make another without it: what it
+// The last API token with role admin is denied but kept, as no caller could make another without it: what it
 // minted is dead and it mints no more, and it is deleted when another admin is made.
 type Revoke struct {
 	Handles []identity.Handle `codec:"h"`
@@ -353,7 +345,7 @@ type RequestApproval struct {
 	Approval identity.Approval `codec:"a"`
 }
 
-// DecideApproval says yes or no to a pending approval, or takes back a yes that was not used yet. Whoever asked for it may
+// DecideApproval says yes or no to a pending approval, or takes back a yes that was not used yet. The requester may
 // not decide (CodeForbidden). Value: *identity.Approval.
 type DecideApproval struct {
 	ID      string `codec:"i"`

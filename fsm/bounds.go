@@ -65,10 +65,6 @@ func (l longer) bound(current int64, now identity.Instant) int64 {
 	return current
 }
 
-// Closed says why no node may mint, or "" where they may: after a recovery or a restore an operator first
-// brings back what was stopped meanwhile.
-func (v *View) Closed() string { return v.closed }
-
 // LeaseBound is the longest lease that any node may hold: the setting, or a longer one that it had so lately that
 // leases of that time may still be running.
 func (v *View) LeaseBound() time.Duration {

@@ -96,10 +96,10 @@ func Encode(c Command) ([]byte, error) {
 // Decode reads a log entry. It accepts nothing that it does not understand in full: the error is an
 // *UnknownError for a newer envelope or type, and any other error means that the entry is corrupt or has
 // a field of a newer build. Errors never quote the entry.
-func Decode(entry []byte) (Command, error) { return decode(entry, new(shared)) }
+func Decode(entry []byte) (Command, error) { return decode(entry, new(texts)) }
 
 // decode is Decode that shares texts with what was decoded before.
-func decode(entry []byte, s *shared) (Command, error) {
+func decode(entry []byte, s *texts) (Command, error) {
 	if len(entry) > MaxCommandBytes {
 		return Command{}, fmt.Errorf("entry has %d bytes; at most %d are allowed", len(entry), MaxCommandBytes)
 	}
@@ -176,7 +176,7 @@ func encodeBody(b Body) ([]byte, error) {
 	items := make([]item, len(batch.Bodies))
 	for i, body := range batch.Bodies {
 		if body == nil || body.Type() == TypeBatch {
-			return nil, identity.Errorf(identity.CodeInvalid, "item %d of the batch is no command that may stand in a batch", i)
+			return nil, identity.Errorf(identity.CodeInvalid, "item %d of the batch is not allowed in a batch", i)
 		}
 		data, err := encodeBody(body)
 		if err != nil {
@@ -187,7 +187,7 @@ func encodeBody(b Body) ([]byte, error) {
 	return marshal(items)
 }
 
-func decodeBatch(data []byte, s *shared) (Body, error) {
+func decodeBatch(data []byte, s *texts) (Body, error) {
 	items, err := strict[[]item](data)
 	if err != nil {
 		return nil, err
@@ -227,4 +227,38 @@ func unmarshalPrefix(data []byte, v any) (read int, err error) {
 
 func marshal(v any) (data []byte, err error) {
 	return data, codec.NewEncoderBytes(&data, handle).Encode(v)
+}
+
+// appendHeader appends what marshal makes of a header.
+func appendHeader(dst []byte, h *header) []byte {
+	w := beginMap(dst)
+	w.optionalText("b", h.By)
+	w.optionalBytes("f", h.Fingerprint)
+	w.optionalBytes("i", h.ID)
+	w.flag("k", h.ClientKey)
+	w.instant("t", h.Time)
+	return w.endMap()
+}
+
+// quickHeader reads a header, whose bytes lie within what is read; false where the codec has to.
+func quickHeader(data []byte, h *header, s *texts) (read int, ok bool) {
+	r := wireReader{b: data}
+	var key []byte
+	for n := r.fields(); n > 0 && !r.failed; n-- {
+		switch key = r.keyAfter(key); string(key) {
+		case "b":
+			h.By = s.short(r.text())
+		case "f":
+			h.Fingerprint = r.binary()
+		case "i":
+			h.ID = r.binary()
+		case "k":
+			h.ClientKey = r.bool()
+		case "t":
+			h.Time = r.instant()
+		default:
+			r.fail()
+		}
+	}
+	return len(data) - len(r.b), !r.failed
 }

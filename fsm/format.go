@@ -94,7 +94,7 @@ func Needs(b Body) Format {
 }
 
 // Admits refuses a command that nodes of an older build could not read: they would halt at its log entry, and the cluster
-// could lose its quorum. Whoever proposes asks the latest View, which is never ahead of the log.
+// could lose its quorum. The proposer asks the latest View, which is never ahead of the log.
 func (v *View) Admits(b Body) error {
 	if need := Needs(b); need > v.format {
 		return UpgradeUnderWay(v.format, need)

@@ -8,11 +8,10 @@
 // two versions would come apart by it.
 //
 // The order in Apply is: revocation set, its journal, View (which carries the applied index), then those who wait for
-// the index. Nobody can see an index whose revocations the set does not hold. See DESIGN.md.
+// the index. No reader can see an index whose revocations the set does not hold. See DESIGN.md.
 package fsm
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -34,7 +33,7 @@ var ErrHalted = errors.New("the state machine has halted")
 type Options struct {
 	// Revocations is the set that Apply and Restore add to. Required.
 	Revocations *revocation.Set
-	// Journal of that set, for those who follow it; nil: nobody does.
+	// Journal of that set, for those who follow it; may be nil.
 	Journal *revocation.Journal
 	// Halt is called once, with an error that wraps ErrHalted, when a log entry can't be applied. It should
 	// end the process, after which the node needs a newer build. Nil panics.
@@ -57,8 +56,8 @@ type FSM struct {
 	view    atomic.Pointer[View]
 	digests recentSums
 
-	unpublished int    // commands since the last View; of the goroutine that applies
-	texts       shared // of commands, of the goroutine that applies
+	unpublished int   // commands since the last View; of the goroutine that applies
+	texts       texts // of commands, of the goroutine that applies
 
 	haltOnce sync.Once
 	haltErr  error
@@ -83,34 +82,6 @@ func New(o Options) *FSM {
 	f.view.Store(f.state.view())
 	f.metrics = newMetrics(o.Registerer, f.View)
 	return f
-}
-
-// View returns the latest View, never nil. A request takes one and reads everything from it.
-func (f *FSM) View() *View { return f.view.Load() }
-
-// Applied returns the index of the last log entry whose effects are in the revocation set and in the View.
-// Unlike raft's AppliedIndex it does not count what is merely queued.
-func (f *FSM) Applied() uint64 { return f.View().index }
-
-// Changed returns a channel that is closed when the next View is published.
-func (f *FSM) Changed() <-chan struct{} { return f.View().superseded }
-
-// WaitApplied returns once Applied is at least index. Otherwise the error is the context's or wraps
-// ErrHalted.
-func (f *FSM) WaitApplied(ctx context.Context, index uint64) error {
-	for {
-		v := f.View()
-		if v.index >= index {
-			return nil
-		}
-		select {
-		case <-v.superseded:
-		case <-f.halted:
-			return f.haltErr
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for index %d, at %d: %w", index, v.index, ctx.Err())
-		}
-	}
 }
 
 // Apply implements raft.FSM.

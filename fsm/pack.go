@@ -103,7 +103,7 @@ type readable struct {
 }
 
 // readCommand decodes a single command. The error means that this build must not go on.
-func readCommand(entry []byte, s *shared) (readable, error) {
+func readCommand(entry []byte, s *texts) (readable, error) {
 	c, err := decode(entry, s)
 	var unknown *UnknownError
 	if errors.As(err, &unknown) && unknown.Ignorable {
@@ -113,7 +113,7 @@ func readCommand(entry []byte, s *shared) (readable, error) {
 }
 
 // readPack decodes all commands of a pack: it is applied whole or not at all.
-func readPack(pack []byte, s *shared) ([]readable, error) {
+func readPack(pack []byte, s *texts) ([]readable, error) {
 	entries, err := unpack(pack)
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"unique"
 )
 
-// pair is what one principal lends to one agent, but for what was withdrawn one by one. A mint wants the record that lasts
+// pair is what one principal lends to one agent, except for what was withdrawn one by one. A mint wants the record that lasts
 // longest; the others are looked at where that one won't do.
 //
 // The index has it by the hash of both names. Nearly all pairs have one record, which takes twenty-four bytes in a list of
@@ -82,7 +82,7 @@ func (p pair) with(r *record) pair {
 	return pair{p.lead, p.others.with(r)}
 }
 
-// without is the pair but for those of the records that it has. They come by expiry and id.
+// without is the pair except for those of the records that it has. They come by expiry and id.
 func (p pair) without(gone []*record) pair {
 	if p.lead == nil {
 		return p

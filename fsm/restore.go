@@ -11,7 +11,6 @@ import (
 	"io"
 	"slices"
 	"time"
-	"unique"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
@@ -231,20 +230,6 @@ func (l *loader) finish() *state {
 		return id != ""
 	})
 	return s
-}
-
-func (w *wireRecord) record() (*record, error) {
-	r := &record{
-		agent: unique.Make(w.Agent), scopes: unique.Make(w.Scopes), by: unique.Make(w.By),
-		principal: w.Principal, reason: w.Reason, created: w.Created, expires: w.Expires, withdrawn: w.Withdrawn,
-		revision: w.Revision, made: w.Made, maxHops: w.MaxHops, inactive: w.Inactive,
-	}
-	if len(w.ID) != len(r.id) {
-		return nil, corrupt("a delegation's id has %d bytes", len(w.ID))
-	}
-	copy(r.id[:], w.ID)
-	r.setOrigin(unique.Make(w.Origin))
-	return r, nil
 }
 
 // frameReader reads frames and hashes what it reads.

@@ -247,7 +247,7 @@ func (l *loader) fillPairs() {
 	d.pairs.fill(pairs)
 }
 
-// pairsOf is how many hashes of pairs there are, and so pairs, but for some.
+// pairsOf is how many hashes of pairs there are, and so pairs, except for some.
 func pairsOf(active []keyed) (n int) {
 	for i := range active {
 		if i == 0 || active[i].key != active[i-1].key {

@@ -179,7 +179,6 @@ type decoder struct {
 	loader *loader
 	codec  *codec.Decoder
 	texts  texts
-	shared shared
 }
 
 func (d *decoder) frame(number section, f *frame) error {
@@ -247,7 +246,7 @@ func (d *decoder) principal(from []byte, f *frame) ([]byte, error) {
 
 func (d *decoder) delegation(from []byte, f *frame) ([]byte, error) {
 	r, rec := wireReader{b: from}, new(record)
-	agent, principal, ok := d.shared.delegation(&r, rec)
+	agent, principal, ok := d.texts.delegation(&r, rec)
 	rest := r.b
 	if !ok {
 		w, after, err := slowly[wireRecord](d, sectionDelegations, from)
@@ -278,7 +277,7 @@ func (d *decoder) revocation(from []byte, f *frame) ([]byte, error) {
 	var rev identity.Revocation
 	r := wireReader{b: from}
 	var rest []byte
-	if d.shared.revocation(&r, &rev) {
+	if d.texts.revocation(&r, &rev) {
 		rest = r.b
 	} else {
 		slow, after, err := slowly[identity.Revocation](d, sectionRevocations, from)

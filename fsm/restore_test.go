@@ -40,11 +40,11 @@ func TestRecordsReadByHandAreThoseOfTheCodec(t *testing.T) {
 		want, err := w.record()
 		require.NoError(t, err)
 
-		var s shared
+		var s texts
 		r, got := wireReader{b: append(b, 0xff)}, new(record)
 		agent, principal, ok := s.delegation(&r, got)
 
-		if w.Revision > math.MaxInt64 || w.Made > math.MaxInt64 || w.Agent == "" || bytes.Equal(w.ID, make([]byte, 16)) {
+		if w.Agent == "" || bytes.Equal(w.ID, make([]byte, 16)) {
 			require.False(t, ok, "left to the codec")
 			return
 		}
@@ -60,13 +60,10 @@ func TestRevocationsReadByHandAreThoseOfTheCodec(t *testing.T) {
 		want := aRevocation.Draw(t, "revocation")
 		var b frameBuffer
 		require.NoError(t, codec.NewEncoder(&b, handle).Encode(&want))
-		var s shared
+		var s texts
 		var got identity.Revocation
 		r := wireReader{b: b}
-		if !s.revocation(&r, &got) {
-			require.Greater(t, want.Index, uint64(math.MaxInt64))
-			return
-		}
+		require.True(t, s.revocation(&r, &got))
 		require.Equal(t, want, got)
 		require.Empty(t, r.b)
 	})
@@ -75,7 +72,7 @@ func TestRevocationsReadByHandAreThoseOfTheCodec(t *testing.T) {
 // No garbage makes it read past the end, and what it does not know is the codec's.
 func TestReadingByHandGivesUpOnWhatItDoesNotKnow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var s shared
+		var s texts
 		r := wireReader{b: rapid.SliceOf(rapid.Byte()).Draw(t, "garbage")}
 		s.delegation(&r, new(record))
 		r = wireReader{b: rapid.SliceOf(rapid.Byte()).Draw(t, "garbage")}

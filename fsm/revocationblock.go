@@ -275,7 +275,7 @@ func (b *block) expires(i int) identity.Instant {
 	return identity.Instant(at + life)
 }
 
-// unpack takes the i-th fact out, but for its handle.
+// unpack takes the i-th fact out, except for its handle.
 func (b *block) unpack(i int, f *fact) {
 	at, rest := b.at.read(b.rowOf(i)[b.key:])
 	index, rest := b.index.read(rest)

@@ -9,7 +9,7 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// revocations is what is known of each revoked handle, by the ten million: why, when, by whom, until when. The set of
+// revocations is what is known of each revoked handle, by the ten million: why, when, by which caller, until when. The set of
 // package revocation only knows that they are.
 //
 // They lie in blocks of up to maxBlock, in the order of their handles, and the trees hold blocks. What a View shows is never

@@ -52,12 +52,6 @@ func hashBool(b bool) uint64 {
 
 // The rows that come by the million are hashed without reflection.
 
-func hashDelegation(r *record) uint64 {
-	return hashFields(xxhash.Sum64(r.id[:]), hashText(r.principal), hashText(r.agent.Value()), hashText(r.scopes.Value()),
-		uint64(r.expires), r.made, uint64(r.maxHops), hashBool(r.inactive), hashText(r.origin.Value()), hashText(r.by.Value()),
-		hashText(r.reason), uint64(r.created), uint64(r.withdrawn), r.revision)
-}
-
 func hashRevocation(r *identity.Revocation) uint64 {
 	return hashFields(hashText(r.Handle), hashText(r.Reason), hashText(r.By), uint64(r.At), uint64(r.Expires), r.Index)
 }

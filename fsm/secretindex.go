@@ -31,7 +31,7 @@ func (x *secretIndex) delete(t *identity.APIToken) {
 	x.put(key, x.without(key, t.Hash))
 }
 
-// without copies the list of a key but for the token of that secret.
+// without copies the list of a key except for the token of that secret.
 func (x *secretIndex) without(key uint64, secret []byte) []indexed[*identity.APIToken] {
 	return slices.DeleteFunc(slices.Clone(x.root.list(key)), func(item indexed[*identity.APIToken]) bool {
 		return item.hash == key && bytes.Equal(item.row.Hash, secret)

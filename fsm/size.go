@@ -8,7 +8,7 @@ import "github.com/deputy-id/deputy/identity"
 // up, a quarter at most, is left out. To change what is counted is to change what Apply does.
 const (
 	receiptSize = 192 // the receipt, its place in the map and in the queue
-	resultSize  = 64  // one result, be it alone or of a batch
+	resultSize  = 64  // one result, alone or of a batch
 	objectSize  = 320 // the fields of a value, without its texts
 	partSize    = 96  // the fields of a credential, of which an agent has some
 	entrySize   = 32  // a text in a list

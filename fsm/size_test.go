@@ -167,7 +167,7 @@ func TestTheSizeOfAReceiptCountsAllThatItHolds(t *testing.T) {
 		new(identity.Application), full, new(DelegationChange), new(identity.APIToken), new(identity.JoinToken),
 		new(identity.Member), new(identity.SigningKey), new(identity.Settings), new(Purged), new(Imported), new(identity.TrustedIssuer),
 	} {
-		kind, err := kindOfValue(v)
+		kind, err := kindOfValue(wireValue(v))
 		require.NoError(t, err)
 		kinds[kind] = true
 		written := v
@@ -180,7 +180,7 @@ func TestTheSizeOfAReceiptCountsAllThatItHolds(t *testing.T) {
 		}
 		require.GreaterOrEqual(t, sizeOfValue(v), len(encoded(written)), "%T", v)
 	}
-	for kind := valueNone + 1; kind <= valueTrustedIssuer; kind++ {
+	for kind := valueNone + 1; kind <= kindOf(t, new(identity.TrustedIssuer)); kind++ {
 		require.True(t, kinds[kind], "kind %d", kind)
 	}
 

@@ -95,23 +95,6 @@ type wirePrincipal struct {
 	Recalls   bool                `codec:"rc,omitempty"`
 }
 
-type wireRecord struct {
-	ID        []byte           `codec:"i"`
-	Agent     string           `codec:"a"`
-	Principal string           `codec:"p"`
-	Scopes    string           `codec:"s,omitempty"`
-	Origin    string           `codec:"o,omitempty"`
-	By        string           `codec:"b,omitempty"`
-	Reason    string           `codec:"re,omitempty"`
-	Created   identity.Instant `codec:"ct"`
-	Expires   identity.Instant `codec:"et"`
-	Withdrawn identity.Instant `codec:"wt,omitempty"`
-	Revision  uint64           `codec:"r"`
-	Made      uint64           `codec:"m"`
-	MaxHops   uint8            `codec:"mh"`
-	Inactive  bool             `codec:"x,omitempty"`
-}
-
 type wireBar struct {
 	Principal string `codec:"p"`
 	Agent     string `codec:"a"`
@@ -219,14 +202,6 @@ func writeDelegations(w *frameWriter, t *btree.BTreeG[*record]) {
 		wire := r.wire()
 		return w.written(appendWireRecord(w.frame, &wire))
 	})
-}
-
-func (r *record) wire() wireRecord {
-	return wireRecord{
-		ID: r.id[:], Agent: r.agent.Value(), Principal: r.principal, Scopes: r.scopes.Value(), Origin: r.origin.Value(), By: r.by.Value(),
-		Reason: r.reason, Created: r.created, Expires: r.expires, Withdrawn: r.withdrawn, Revision: r.revision,
-		Made: r.made, MaxHops: r.maxHops, Inactive: r.inactive,
-	}
 }
 
 func writeTree[T any](w *frameWriter, number section, t *btree.BTreeG[T], wire func(T) any) {

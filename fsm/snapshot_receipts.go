@@ -30,125 +30,72 @@ type wireResult struct {
 // valueKind numbers the types that a Result's value may have. Numbers are only ever added.
 type valueKind uint8
 
-const (
-	valueNone valueKind = iota
-	valueAgent
-	valueAgentChange
-	valueCredential
-	valueRevoked
-	valuePrincipal
-	valuePrincipalChange
-	valueApplication
-	valueRecord
-	valueDelegationChange
-	valueAPIToken
-	valueJoinToken
-	valueMember
-	valueSigningKey
-	valueSettings
-	valuePurged
-	valueImported
-	valueTrustedIssuer
-	valuePolicy
-	valueApproval
-)
+const valueNone valueKind = 0
 
-func kindOfValue(v any) (valueKind, error) {
-	switch v.(type) {
-	case nil:
-		return valueNone, nil
-	case *identity.Agent:
-		return valueAgent, nil
-	case *AgentChange:
-		return valueAgentChange, nil
-	case *identity.Credential:
-		return valueCredential, nil
-	case *Revoked:
-		return valueRevoked, nil
-	case *identity.Principal:
-		return valuePrincipal, nil
-	case *PrincipalChange:
-		return valuePrincipalChange, nil
-	case *identity.Application:
-		return valueApplication, nil
-	case *record:
-		return valueRecord, nil
-	case *DelegationChange:
-		return valueDelegationChange, nil
-	case *identity.APIToken:
-		return valueAPIToken, nil
-	case *identity.JoinToken:
-		return valueJoinToken, nil
-	case *identity.Member:
-		return valueMember, nil
-	case *identity.SigningKey:
-		return valueSigningKey, nil
-	case *identity.Settings:
-		return valueSettings, nil
-	case *Purged:
-		return valuePurged, nil
-	case *Imported:
-		return valueImported, nil
-	case *identity.TrustedIssuer:
-		return valueTrustedIssuer, nil
-	case *identity.Policy:
-		return valuePolicy, nil
-	case *identity.Approval:
-		return valueApproval, nil
-	default:
-		return 0, fmt.Errorf("BUG: a receipt holds a %T", v)
+// valueType recognizes and reads one type of value.
+type valueType struct {
+	is   func(any) bool
+	read func(*frameReader) (any, error)
+}
+
+func valueOf[T any]() valueType {
+	return valueType{
+		is:   func(v any) bool { _, ok := v.(*T); return ok },
+		read: func(r *frameReader) (any, error) { return read[T](r) },
 	}
 }
 
-func readValue(r *frameReader, kind valueKind) (any, error) {
-	switch kind {
-	case valueNone:
-		return nil, nil
-	case valueAgent:
-		return read[identity.Agent](r)
-	case valueAgentChange:
-		return read[AgentChange](r)
-	case valueCredential:
-		return read[identity.Credential](r)
-	case valueRevoked:
-		return read[Revoked](r)
-	case valuePrincipal:
-		return read[identity.Principal](r)
-	case valuePrincipalChange:
-		return read[PrincipalChange](r)
-	case valueApplication:
-		return read[identity.Application](r)
-	case valueRecord:
-		wire, err := read[wireRecord](r)
-		if err != nil {
-			return nil, err
+// valueTypes is indexed by valueKind.
+var valueTypes = [...]valueType{
+	valueNone: {is: func(v any) bool { return v == nil }, read: func(*frameReader) (any, error) { return nil, nil }},
+
+	1:  valueOf[identity.Agent](),
+	2:  valueOf[AgentChange](),
+	3:  valueOf[identity.Credential](),
+	4:  valueOf[Revoked](),
+	5:  valueOf[identity.Principal](),
+	6:  valueOf[PrincipalChange](),
+	7:  valueOf[identity.Application](),
+	8:  valueOf[wireRecord](),
+	9:  valueOf[DelegationChange](),
+	10: valueOf[identity.APIToken](),
+	11: valueOf[identity.JoinToken](),
+	12: valueOf[identity.Member](),
+	13: valueOf[identity.SigningKey](),
+	14: valueOf[identity.Settings](),
+	15: valueOf[Purged](),
+	16: valueOf[Imported](),
+	17: valueOf[identity.TrustedIssuer](),
+	18: valueOf[identity.Policy](),
+	19: valueOf[identity.Approval](),
+}
+
+// wireValue returns the form in which a snapshot stores a value.
+func wireValue(v any) any {
+	if r, ok := v.(*record); ok {
+		return new(r.wire())
+	}
+	return v
+}
+
+func kindOfValue(v any) (valueKind, error) {
+	for kind := range valueTypes {
+		if valueTypes[kind].is(v) {
+			return valueKind(kind), nil
 		}
-		return wire.record()
-	case valueDelegationChange:
-		return read[DelegationChange](r)
-	case valueAPIToken:
-		return read[identity.APIToken](r)
-	case valueJoinToken:
-		return read[identity.JoinToken](r)
-	case valueMember:
-		return read[identity.Member](r)
-	case valueSigningKey:
-		return read[identity.SigningKey](r)
-	case valueSettings:
-		return read[identity.Settings](r)
-	case valuePurged:
-		return read[Purged](r)
-	case valueImported:
-		return read[Imported](r)
-	case valueTrustedIssuer:
-		return read[identity.TrustedIssuer](r)
-	case valuePolicy:
-		return read[identity.Policy](r)
-	case valueApproval:
-		return read[identity.Approval](r)
-	default:
+	}
+	return 0, fmt.Errorf("BUG: a receipt holds a %T", v)
+}
+
+func readValue(r *frameReader, kind valueKind) (any, error) {
+	if int(kind) >= len(valueTypes) {
 		return nil, fmt.Errorf("a receipt holds a value of unknown kind %d", kind)
 	}
+	v, err := valueTypes[kind].read(r)
+	if wire, ok := v.(*wireRecord); ok && err == nil {
+		return wire.record()
+	}
+	return v, err
 }
 
 func writeReceipts(w *frameWriter, number section, queue *btree.BTreeG[*receipt]) {
@@ -170,18 +117,14 @@ func writeReceipts(w *frameWriter, number section, queue *btree.BTreeG[*receipt]
 }
 
 func (w *frameWriter) result(r Result) {
+	r.Value = wireValue(r.Value)
 	kind, err := kindOfValue(r.Value)
 	if err != nil && w.err == nil {
 		w.err = err
 	}
 	w.record(&wireResult{Index: r.Index, Kind: kind, Err: r.Err})
-	switch v := r.Value.(type) {
-	case nil:
-	case *record:
-		wire := v.wire()
-		w.record(&wire)
-	default:
-		w.record(v)
+	if kind != valueNone {
+		w.record(r.Value)
 	}
 }
 

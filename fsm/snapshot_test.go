@@ -187,8 +187,8 @@ func TestASnapshotIsReadStrictly(t *testing.T) {
 		"receipt of too many":  {record(sectionClientReceipts, &wireReceipt{Results: MaxBatch + 1, Batch: true}), nil},
 		"receipt with bad id":  {record(sectionClientReceipts, &wireReceipt{Results: 1, ID: []byte{1}}, &wireResult{}), nil},
 		"receipt with unknown": {record(sectionClientReceipts, &wireReceipt{Results: 1}, &wireResult{Kind: 200}), nil},
-		"short record":         {record(sectionClientReceipts, &wireReceipt{Results: 1}, &wireResult{Kind: valueRecord}, &wireRecord{}), ErrSnapshotCorrupt},
-		"cut record":           {record(sectionClientReceipts, &wireReceipt{Results: 1}, &wireResult{Kind: valueRecord}), ErrSnapshotCorrupt},
+		"short record":         {record(sectionClientReceipts, &wireReceipt{Results: 1}, &wireResult{Kind: kindOf(t, new(wireRecord))}, &wireRecord{}), ErrSnapshotCorrupt},
+		"cut record":           {record(sectionClientReceipts, &wireReceipt{Results: 1}, &wireResult{Kind: kindOf(t, new(wireRecord))}), ErrSnapshotCorrupt},
 		"sections out of order": {frames(func(w *frameWriter) {
 			w.section(sectionBars)
 			w.record(&wireBar{})
@@ -319,4 +319,10 @@ func TestSnapshotThatComesLateIsRefused(t *testing.T) {
 	agent, _ := m.fsm.View().Agent("a")
 	require.Equal(t, identity.StatusSuspended, agent.Status)
 	require.NoError(t, m.fsm.Restore(io.NopCloser(bytes.NewReader(m.snapshot()))), "the same again does no harm")
+}
+
+func kindOf(t *testing.T, value any) valueKind {
+	kind, err := kindOfValue(value)
+	require.NoError(t, err)
+	return kind
 }

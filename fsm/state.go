@@ -276,7 +276,7 @@ func (s *state) enter(r *identity.Revocation) {
 	}
 }
 
-// expiryOf returns until when a handle that is denied now must stay in the set. Whoever stole a signing key
+// expiryOf returns until when a handle that is denied now must stay in the set. An attacker who stole a signing key
 // dates tokens as they like, and the last API token with role admin is not deleted by its revocation: their
 // entries stay for ever.
 func (s *state) expiryOf(h identity.Handle) identity.Instant {
@@ -288,50 +288,4 @@ func (s *state) expiryOf(h identity.Handle) identity.Instant {
 
 func (s *state) isRevoked(h identity.Handle) bool {
 	return s.revocations.has(h)
-}
-
-// texts shares the memory of texts that come again and again, such as reasons. It is bounded by starting
-// over, and is no part of the state: two replicas may share differently.
-type texts struct {
-	seen  map[string]string
-	lists map[string][]string // by their entries, each with a zero byte behind it
-}
-
-const maxTexts = 4096
-
-func (t *texts) intern(text string) string {
-	if text == "" {
-		return ""
-	}
-	if shared, ok := t.seen[text]; ok {
-		return shared
-	}
-	if t.seen == nil || len(t.seen) >= maxTexts {
-		t.seen = make(map[string]string)
-	}
-	t.seen[text] = text
-	return text
-}
-
-// internList is intern for a short list. The shared one has no room behind it, so that to append is to copy.
-func (t *texts) internList(list []string) []string {
-	if len(list) == 0 {
-		return list
-	}
-	var key []byte
-	for _, text := range list {
-		key = append(append(key, text...), 0)
-	}
-	if shared, ok := t.lists[string(key)]; ok {
-		return shared
-	}
-	if t.lists == nil || len(t.lists) >= maxTexts {
-		t.lists = make(map[string][]string)
-	}
-	shared := make([]string, len(list))
-	for i, text := range list {
-		shared[i] = t.intern(text)
-	}
-	t.lists[string(key)] = shared
-	return shared
 }

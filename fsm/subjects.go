@@ -2,7 +2,7 @@ package fsm
 
 import "github.com/deputy-id/deputy/identity"
 
-// The subject of a token is a person or, where an agent runs for nobody, the agent. Services that look at sub alone take
+// The subject of a token is a person or, where an agent runs for no user, the agent. Services that look at sub alone take
 // the one for the other where both have the same id (RFC 9068 section 5), so that no new ones get it. Before format 2 they
 // did: those stay as they are, and Subjects names them.
 

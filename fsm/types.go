@@ -66,7 +66,7 @@ var kinds = map[Type]kind{
 }
 
 // decodeBody reads the body of one type. The types that kinds lacks are unknown to this build.
-func decodeBody(t Type, data []byte, s *shared) (Body, error) {
+func decodeBody(t Type, data []byte, s *texts) (Body, error) {
 	switch t {
 	case TypeCreateDelegation: // comes by the thousand a second
 		var b CreateDelegation

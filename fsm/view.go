@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"context"
+	"fmt"
 	"hash/maphash"
 	"slices"
 	"strconv"
@@ -68,6 +70,34 @@ type View struct {
 	superseded chan struct{} // closed when the next View is published
 }
 
+// View returns the latest View, never nil. A request takes one and reads everything from it.
+func (f *FSM) View() *View { return f.view.Load() }
+
+// Applied returns the index of the last log entry whose effects are in the revocation set and in the View.
+// Unlike raft's AppliedIndex it does not count what is merely queued.
+func (f *FSM) Applied() uint64 { return f.View().index }
+
+// Changed returns a channel that is closed when the next View is published.
+func (f *FSM) Changed() <-chan struct{} { return f.View().superseded }
+
+// WaitApplied returns once Applied is at least index. Otherwise the error is the context's or wraps
+// ErrHalted.
+func (f *FSM) WaitApplied(ctx context.Context, index uint64) error {
+	for {
+		v := f.View()
+		if v.index >= index {
+			return nil
+		}
+		select {
+		case <-v.superseded:
+		case <-f.halted:
+			return f.haltErr
+		case <-ctx.Done():
+			return fmt.Errorf("waiting for index %d, at %d: %w", index, v.index, ctx.Err())
+		}
+	}
+}
+
 // agentRow is an agent with what only the FSM needs to know.
 type agentRow struct {
 	identity.Agent
@@ -122,6 +152,10 @@ func (v *View) Log() string {
 // Settings returns the settings, never nil; before the first PutSettings they hold the defaults and no
 // cluster id.
 func (v *View) Settings() *identity.Settings { return v.settings }
+
+// Closed says why no node may mint, or "" where they may: after a recovery or a restore an operator first
+// brings back what was stopped meanwhile.
+func (v *View) Closed() string { return v.closed }
 
 // OperatorsAddNodes reports whether role operator may make join tokens. In the first format it always may.
 func (v *View) OperatorsAddNodes() bool { return v.format < 2 || v.settings.OperatorsAddNodes }

@@ -33,7 +33,7 @@ func approvalFor(t *btree.BTreeG[named[*identity.Approval]], agent, binding stri
 // Approval returns an approval by id.
 func (v *View) Approval(id string) (*identity.Approval, bool) { return find(v.approvals, id) }
 
-// ApprovalFor returns the approval that answers whoever asks for this at now: pending, approved or denied, and neither
+// ApprovalFor returns the approval that answers a caller that asks for this at now: pending, approved or denied, and neither
 // expired nor used up. One from before the agent was stopped is none.
 func (v *View) ApprovalFor(agent, binding string, now identity.Instant) (*identity.Approval, bool) {
 	row, ok := v.agentsByName.find(agent)

@@ -167,7 +167,7 @@ func (v *View) ActiveDelegationOf(issuer, agent, principal string, scopes identi
 // findPair finds an agent, a principal and the delegations between them, each of them nil, or without any, where there is
 // none. It reports whether the principal may have rows in other spellings, which it doesn't look at.
 //
-// Rows that nobody asked for lately are in no cache, and one search after the other would wait for memory ten times
+// Rows not read recently are in no cache, and one search after the other would wait for memory ten times
 // in a row, a tenth of what a signature takes. So the three lists are searched side by side by their hashes alone,
 // and names are compared at the end: the processor then waits for all three at the same time.
 func (v *View) findPair(agent, principal string) (a *agentRow, p *principalRow, between pair, several bool) {

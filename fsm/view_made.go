@@ -37,7 +37,7 @@ func (l *MadeList) add(id string) {
 	}
 }
 
-// MadeBy lists what an API token has made; with inTurn also what the API tokens have made that it made, but for the
+// MadeBy lists what an API token has made; with inTurn also what the API tokens have made that it made, except for the
 // caller's, as endLeaked ends it.
 func (v *View) MadeBy(token *identity.APIToken, inTurn bool, caller string, now identity.Instant) *Made {
 	made := new(Made)

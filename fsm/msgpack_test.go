@@ -38,12 +38,11 @@ func anyCreation(t *rapid.T) CreateDelegation {
 	}
 }
 
-// TestEachFieldIsWrittenByHand fails for whoever adds a field: codec_quick.go names all that there are, and so does
-// anyCreation.
+// TestEachFieldIsWrittenByHand fails when a field is added, because the fast encoders and anyCreation list every field.
 func TestEachFieldIsWrittenByHand(t *testing.T) {
-	require.Equal(t, 13, reflect.TypeFor[identity.Delegation]().NumField(), "write and read it in codec_quick.go, and draw it here")
-	require.Equal(t, 3, reflect.TypeFor[CreateDelegation]().NumField(), "write and read it in codec_quick.go, and draw it here")
-	require.Equal(t, 5, reflect.TypeFor[header]().NumField(), "write and read it in codec_quick.go, and draw it here")
+	require.Equal(t, 13, reflect.TypeFor[identity.Delegation]().NumField(), "write and read it in delegation_command.go, and draw it here")
+	require.Equal(t, 3, reflect.TypeFor[CreateDelegation]().NumField(), "write and read it in delegation_command.go, and draw it here")
+	require.Equal(t, 5, reflect.TypeFor[header]().NumField(), "write and read it in codec.go, and draw it here")
 }
 
 // TestQuickWritingIsThatOfTheCodec, byte for byte, whatever the values.
@@ -68,11 +67,11 @@ func TestQuickWritingIsThatOfTheCodec(t *testing.T) {
 
 		// And what was written so is read so, unless the codec has to, which then reads the same.
 		var read header
-		if n, ok := quickHeader(append(want, 0x80), &read, new(shared)); ok {
+		if n, ok := quickHeader(append(want, 0x80), &read, new(texts)); ok {
 			require.Equal(rt, len(want), n)
 			require.Equal(rt, h, read)
 		}
-		body, err := decodeBody(TypeCreateDelegation, appendCreateDelegation(nil, &b), new(shared))
+		body, err := decodeBody(TypeCreateDelegation, appendCreateDelegation(nil, &b), new(texts))
 		require.NoError(rt, err)
 		require.Equal(rt, b, body)
 	})
@@ -82,8 +81,8 @@ func TestQuickWritingIsThatOfTheCodec(t *testing.T) {
 // restore_test.go.
 func TestASnapshotIsWrittenAsByTheCodec(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, 14, reflect.TypeFor[wireRecord]().NumField(), "write it in snapshot_wire.go, read it in restore_wire.go, and draw it here")
-	require.Equal(t, 6, reflect.TypeFor[identity.Revocation]().NumField(), "write it in snapshot_wire.go, read it in restore_wire.go, and draw it here")
+	require.Equal(t, 14, reflect.TypeFor[wireRecord]().NumField(), "write and read it in delegation_record.go, and draw it here")
+	require.Equal(t, 6, reflect.TypeFor[identity.Revocation]().NumField(), "write and read it in revocations_codec.go, and draw it here")
 	anyNumber := rapid.OneOf(rapid.Uint64(), rapid.Uint64Range(0, 70_000))
 	rapid.Check(t, func(rt *rapid.T) {
 		record := wireRecord{
@@ -112,10 +111,10 @@ func TestAnOrdinaryDelegationIsReadQuickly(t *testing.T) {
 	entry, err := Encode(Command{ID: CommandID{1}, Time: epoch, By: "tok_1", Body: b})
 	require.NoError(t, err)
 	var h header
-	n, ok := quickHeader(entry[envelopeBytes:], &h, new(shared))
+	n, ok := quickHeader(entry[envelopeBytes:], &h, new(texts))
 	require.True(t, ok)
 	var read CreateDelegation
-	require.True(t, quickCreateDelegation(entry[envelopeBytes+n:], &read, new(shared)))
+	require.True(t, quickCreateDelegation(entry[envelopeBytes+n:], &read, new(texts)))
 	require.Equal(t, b, read)
 }
 
@@ -127,7 +126,7 @@ func TestAnOrdinaryDelegationAllocatesLittle(t *testing.T) {
 	c := Command{ID: CommandID{1}, Time: epoch, By: "tok_1", Body: b}
 	entry, err := Encode(c)
 	require.NoError(t, err)
-	texts := new(shared)
+	texts := new(texts)
 	allocations := testing.AllocsPerRun(100, func() { _, _ = decode(entry, texts) })
 	require.LessOrEqual(t, allocations, 4.0, "the ids of delegation and principal, the reason, and the body")
 	allocations = testing.AllocsPerRun(100, func() { _, _ = Encode(c) })
@@ -150,13 +149,13 @@ func FuzzQuickReading(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var quick CreateDelegation
-		if quickCreateDelegation(data, &quick, new(shared)) {
+		if quickCreateDelegation(data, &quick, new(texts)) {
 			slow, err := strict[CreateDelegation](data)
 			require.NoError(t, err)
 			require.Equal(t, slow, quick)
 		}
 		var h, slow header
-		if n, ok := quickHeader(data, &h, new(shared)); ok {
+		if n, ok := quickHeader(data, &h, new(texts)); ok {
 			m, err := unmarshalPrefix(data, &slow)
 			require.NoError(t, err)
 			require.Equal(t, m, n)
