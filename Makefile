@@ -61,7 +61,7 @@ run: build ## three nodes on this machine, step by step; Ctrl-C ends them, the d
 # the race detector, which has nothing to find in it; the lines after the first play all of it.
 test: ## all tests with the race detector; three to five minutes on two cores, once all is compiled
 	GORACE="atexit_sleep_ms=100 $(GORACE)" $(GO) test -race -vet=off -p $(TEST_PACKAGES) $(LONGEST) $(PACKAGES)
-	$(GO) test -vet=off ./audit/ ./fsm/ ./policy/ ./revocation/ ./sessions/
+	$(GO) test -vet=off ./audit/ ./fsm/ ./policy/... ./revocation/ ./sessions/
 	$(GO) test -vet=off -run 'Allocat|HundredThousandHandles|NobodySpeaks|FreshForHours|DenyFlood' ./api/ ./client/ ./cluster/
 
 record: ## record what the commit RELEASE promises, which every later version must keep (test/compat)
@@ -75,7 +75,7 @@ race: ## the concurrent packages over and over (RACE_COUNT=5) under the race det
 	$(GO) test -race -count=$(RACE_COUNT) $(CONCURRENT)
 
 cover: ## coverage of the packages that hold the promises
-	$(GO) test -cover ./tokens/ ./proofs/ ./revocation/ ./fsm/ ./policy/ ./cluster/ ./api/
+	$(GO) test -cover ./tokens/ ./proofs/ ./revocation/ ./fsm/ ./policy/... ./cluster/ ./api/
 
 fuzz: ## every fuzz target for FUZZTIME (60s) each
 	@grep -roE --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' . | sed 's|/[^/]*:func | |' | sort | \

@@ -25,6 +25,7 @@ import (
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 	"github.com/deputy-id/deputy/revocation"
 	"github.com/deputy-id/deputy/tokens"
 )
@@ -117,8 +118,8 @@ type API struct {
 	awaiting   *router.Router              // for requests whose bodies have not come yet
 	openapi    func() (description, error) // made when it is first asked for
 	calls      callPool
-	policies   policy.Cache // as of the states that are being read
-	Hits       hitCounter   // of policies, at this node
+	policies   cedar.Cache // as of the states that are being read
+	Hits       hitCounter  // of policies, at this node
 }
 
 // New builds the surface. It starts nothing.

@@ -15,7 +15,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 	"github.com/deputy-id/deputy/test/racedetector"
 )
 
@@ -57,7 +57,7 @@ func newHot(t testing.TB) *hot {
 		DefaultScopes: "zendesk.tickets.assign zendesk.tickets.read", Applications: []string{"zendesk"}, Credentials: credential(2, "dps_agent"),
 	}})
 	// As a new cluster begins.
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		g.setUp(t, fsm.PutPolicy{Policy: p})
 	}
 	h := &hot{node: g.nodes[0], agent: basicHeader("support-triage-agent", "dps_agent"), application: basicHeader("zendesk", "dps_application")}

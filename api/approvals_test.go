@@ -14,6 +14,7 @@ import (
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 	"github.com/deputy-id/deputy/tokens"
 )
 
@@ -33,7 +34,7 @@ func newProduction(t *testing.T, size int) (g *group, agent, application string)
 
 func (g *group) production(t *testing.T) (agent, application string) {
 	t.Helper()
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		g.setUp(t, fsm.PutPolicy{Policy: p})
 	}
 	n := g.nodes[0]

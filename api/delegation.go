@@ -46,8 +46,7 @@ func (a *API) DelegationRequest(c *Call, d *identity.Delegation, besides Newcome
 		principal = &identity.Principal{ID: d.Principal, Status: identity.StatusActive}
 	}
 	return &policy.DelegationRequest{
-		Now: c.now, Principal: principal, Agent: agent, Scopes: d.Scopes, Seconds: int64(d.Expires-d.Created) / 1000, MaxHops: d.MaxHops,
-		Reason: d.Reason, SourceIP: c.source, Policies: a.PoliciesOf(c),
+		Now: c.now, Principal: principal, Agent: agent, Delegation: *d, SourceIP: c.source, Policies: a.PoliciesOf(c),
 	}, true
 }
 

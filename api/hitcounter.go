@@ -11,6 +11,7 @@ import (
 
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // Bounds of what a node counts. With all of them reached, which takes a hundred busy agents for each of a thousand
@@ -133,7 +134,7 @@ func fewest[T any](all map[string]T, hits func(T) uint64) string {
 
 // keep forgets policies that are not there any more, once there are too many: policies come and go, and a node may run
 // for years.
-func (h *hitCounter) keep(set *policy.Set) {
+func (h *hitCounter) keep(set *cedar.Set) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.policies)+len(set.Policies()) <= hitPolicies {

@@ -3,18 +3,18 @@ package api
 import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // notePolicies tells of policies that this build can't read. Where they are enforced nothing is minted here, so
 // an operator must know.
-func (a *API) notePolicies(set *policy.Set) {
+func (a *API) notePolicies(set *cedar.Set) {
 	a.Hits.keep(set)
 	for _, broken := range set.Broken() {
 		a.Logger.Error("a policy can't be read by this version, and forbids everything where it is enforced", "policy", broken.Policy, "error", broken)
 	}
 	for _, p := range set.Policies() {
-		if _, outdated := policy.Newer(p); outdated {
+		if _, outdated := cedar.Newer(p); outdated {
 			a.Logger.Warn("a policy has the text of an earlier release, which lets through what the newer one forbids; to replace it: deputy policy upgrade-defaults", "policy", p.ID)
 		}
 	}
@@ -27,5 +27,5 @@ func PolicyOf(r *wire.PolicyRequest) (identity.Policy, error) {
 	if checked.Mode == "" {
 		checked.Mode = identity.PolicyEnforce
 	}
-	return p, policy.Check(&checked)
+	return p, cedar.Check(&checked)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // Policies are changed at run time, and hold at every node from the index on that the change has.
@@ -55,7 +55,7 @@ func TestPolicyThatCannotBeReadDeniesAndIsLogged(t *testing.T) {
 func TestShippedPoliciesOverHTTP(t *testing.T) {
 	g := newGroup(t, 1, func(o *Options) { o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")} })
 	n := g.nodes[0]
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		g.setUp(t, fsm.PutPolicy{Policy: p})
 	}
 	n.agentWithSecret(articleAgent)
@@ -87,7 +87,7 @@ func TestShippedPoliciesOverHTTP(t *testing.T) {
 	require.Equal(t, "corporate-network", session("").refused(identity.CodePolicyDenied).PolicyID, "nobody is in the example's network")
 	here := *network
 	here.Mode, here.Text = identity.PolicyEnforce, strings.Replace(here.Text, "192.0.2.0/24", "10.0.0.0/8", 1)
-	require.NoError(t, policy.Check(&here))
+	require.NoError(t, cedar.Check(&here))
 	g.setUp(t, fsm.PutPolicy{Policy: here})
 	for hops, allowed := range map[string]bool{
 		"10.1.2.3":              true,

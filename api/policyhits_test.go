@@ -13,6 +13,7 @@ import (
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // stubHits asks each node of a group by a function call.
@@ -152,7 +153,7 @@ func TestHitsOfDeletedPoliciesMakeRoom(t *testing.T) {
 		h.Note(&policy.Diagnostics{Forbidding: []string{fmt.Sprintf("p-%d", i)}}, Hit{Agent: "a"})
 	}
 	require.Len(t, h.of(""), hitPolicies)
-	h.keep(policy.Compile([]*identity.Policy{{ID: "p-7", Mode: identity.PolicyOff}, {ID: "new", Mode: identity.PolicyOff}}))
+	h.keep(cedar.Compile([]*identity.Policy{{ID: "p-7", Mode: identity.PolicyOff}, {ID: "new", Mode: identity.PolicyOff}}))
 	require.Len(t, h.of(""), 1)
 	h.Note(&policy.Diagnostics{Monitored: []string{"new"}}, Hit{Agent: "a"})
 	require.Len(t, h.of(""), 2)

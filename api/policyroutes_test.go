@@ -10,7 +10,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 const noDrafts = `@description("Drafts are written by people")
@@ -64,7 +64,7 @@ func TestBadPolicyIsRefusedWithPlaceAndNearestName(t *testing.T) {
 	require.Equal(t, 400, problem.Status)
 	require.Len(t, problem.Errors, 1)
 	require.Equal(t, "/text", problem.Errors[0].Pointer)
-	require.Contains(t, problem.Errors[0].Detail, "line 2, column 16")
+	require.Contains(t, problem.Errors[0].Detail, "statement at line 1, column 1")
 	require.Contains(t, problem.Errors[0].Detail, `did you mean "chain_depth"?`)
 
 	ok[wire.Policy](n.send("POST", "/api/v1/policies", newPolicy("no-drafts", noDrafts, "")), 201)
@@ -116,7 +116,7 @@ func TestPolicyIsInForceAtEveryNodeFromItsIndexOn(t *testing.T) {
 // restart in between. The network is TestShippedPoliciesOverHTTP's.
 func TestArticlePoliciesAreMeasuredTunedAndEnforced(t *testing.T) {
 	n := newGroup(t, 1).nodes[0]
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		ok[wire.Policy](n.send("POST", "/api/v1/policies", wire.PolicyRequest{ID: p.ID, Text: p.Text, Mode: p.Mode, Description: p.Description}), 201)
 	}
 	ok[wire.Application](n.send("POST", "/api/v1/applications", `{"name":"zendesk","audience":"https://zendesk.example.com","scopes":["zendesk.tickets.read","zendesk.tickets.assign"],"tags":["production-write"]}`), 201)

@@ -6,7 +6,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // Only admins change policies, but provisioners change what policies read: tags of applications, types, groups and labels of
@@ -55,7 +55,7 @@ func (a *API) RefusesToWeaken(c *Call, body fsm.Body) bool {
 // revision that was compared.
 func (a *API) weakened(view *fsm.View, body fsm.Body) (*weakening, fsm.Body) {
 	var w weakening
-	var before, after policy.Object
+	var before, after cedar.Object
 	switch b := body.(type) {
 	case fsm.UpdateAgent:
 		if before.Agent, _ = view.Agent(b.Agent.Name); before.Agent != nil && b.IfRevision == 0 {
@@ -85,7 +85,7 @@ func (a *API) weakened(view *fsm.View, body fsm.Body) (*weakening, fsm.Body) {
 		before.Application, _ = view.Application(b.Name)
 		w = weakening{what: fmt.Sprintf("application %q", b.Name), deletes: true, instead: "take the application from its agents, which ends their access to it"}
 	}
-	if before == (policy.Object{}) {
+	if before == (cedar.Object{}) {
 		return nil, body // nothing is changed; a new object has nothing yet that was forbidden
 	}
 	set := a.policies.At(view.PoliciesRevision(), view.AllPolicies)

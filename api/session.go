@@ -11,6 +11,7 @@ import (
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // Session is a session on its way from the request to policy's decision. A grant type fills in Request, PrepareSession completes
@@ -83,7 +84,7 @@ func MayNotRun(token *identity.APIToken, agent string) *identity.Error {
 }
 
 // PoliciesOf are the policies of the state that a call reads, compiled.
-func (a *API) PoliciesOf(c *Call) *policy.Set {
+func (a *API) PoliciesOf(c *Call) *cedar.Set {
 	return a.policies.At(c.view.PoliciesRevision(), c.view.AllPolicies)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 func (n *node) simulates(s wire.SimulateRequest) wire.Simulation {
@@ -72,7 +73,7 @@ func TestSimulationOfToolsDelegationsChainsAndApprovals(t *testing.T) {
 	for _, name := range []string{"bookkeeper", "clerk"} {
 		ok[wire.Agent](n.send("POST", "/api/v1/agents", fmt.Sprintf(`{"profile":{"name":%q,"agent_type":"autonomous"},"default_scopes":["ledger.post"],"applications":["ledger"]}`, name)), 201)
 	}
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		g.setUp(t, fsm.PutPolicy{Policy: p})
 	}
 	asked := wire.SimulateRequest{AgentID: "bookkeeper"}

@@ -34,7 +34,7 @@ type APIToken struct {
 	Created Instant  `codec:"ct"`
 	Expires Instant  `codec:"et,omitempty"` // zero: never
 	By      string   `codec:"b,omitempty"`  // id of the API token, or node, that made it; empty where format 1 was in force
-	// Imported says that it came with a backup: until minting is opened again nobody knows whether it was deleted since.
+	// Imported says that it came with a backup: until minting is opened again it is unknown whether it was deleted since.
 	Imported bool `codec:"im,omitempty"`
 }
 
@@ -72,7 +72,7 @@ func (t *APIToken) Validate() error {
 	var v violations
 	v.text("/name", t.Name, MaxNameLength)
 	if t.Name == "" {
-		v.add("/name", "is missing; it tells tokens apart in lists")
+		v.add("/name", "is missing; it identifies the token in lists")
 	}
 	if len(t.Roles) == 0 {
 		v.add("/roles", "is empty; name at least one of %v", Roles())

@@ -12,7 +12,7 @@ import (
 // with the time of asking.
 type ApprovalStatus string
 
-// An approval is pending until somebody has decided, and used up by the session or tool call that it was given for.
+// An approval is pending until an approver has decided, and used up by the session or tool call that it was given for.
 const (
 	ApprovalPending  ApprovalStatus = "pending"
 	ApprovalApproved ApprovalStatus = "approved"
@@ -32,13 +32,13 @@ const (
 // Bounds of approvals.
 const (
 	MaxApprovals        = 10_000 // that the state keeps, whatever became of them
-	MaxPendingApprovals = 100    // of one agent: who asks more asks nobody who could still read it
+	MaxPendingApprovals = 100    // of one agent: no approver could read more
 	MaxApprovalAskers   = 8      // callers that wait for the same one
 	// MaxApprovalShare is how many of an agent's pending ones a caller other than the agent itself may have asked for, so
 	// that none of them takes all the room that the agent and the others need.
 	MaxApprovalShare = MaxPendingApprovals / 4
 
-	MaxArgumentsLength = 4096 // bytes: what is longer is read by nobody
+	MaxArgumentsLength = 4096 // bytes: no approver reads more
 
 	MinApprovalSeconds     = 60
 	DefaultApprovalSeconds = 3600
@@ -69,11 +69,11 @@ type Approval struct {
 	Application   string `codec:"ap,omitempty"`
 	Tool          string `codec:"t,omitempty"`
 	ArgumentsHash string `codec:"ah,omitempty"`
-	Arguments     string `codec:"ar,omitempty"` // what the hash is of, for whoever decides; "": the caller sent the hash alone
+	Arguments     string `codec:"ar,omitempty"` // what the hash is of, for the approver; "": the caller sent the hash alone
 
 	Generation uint64 `codec:"g"` // of the agent: one that was killed since needs another yes
 
-	Policy    string   `codec:"po,omitempty"` // that asks for it; "": nobody but the caller
+	Policy    string   `codec:"po,omitempty"` // that asks for it; "": only the caller
 	AskedBy   []string `codec:"ab"`           // ids of the callers, the first one first
 	Created   Instant  `codec:"ct"`
 	DecidedBy string   `codec:"db,omitempty"`
@@ -130,7 +130,7 @@ func (a *Approval) Validate() error {
 		if a.Parent != "" || a.Seconds != 0 || a.Scopes != "" || len(a.Audience) > 0 {
 			v.add("/kind", "is %s, and there are fields of a session", ApprovalTool)
 		}
-		// Whoever decides would read it, and the call that the yes is for has none to hold it to.
+		// The approver would read it, and the call that the yes is for has none to hold it to.
 		if a.Reason != "" {
 			v.add("/trigger_reason", "is of a session, and kind is %s", ApprovalTool)
 		}
@@ -147,7 +147,7 @@ func (a *Approval) Validate() error {
 	return v.err("the request for an approval is not valid")
 }
 
-// ValidNote reports what is wrong with what somebody says to a decision, or nil.
+// ValidNote reports what is wrong with an approver's note, or nil.
 func ValidNote(note string) error {
 	var v violations
 	v.text("/note", note, MaxReasonLength)
@@ -193,7 +193,7 @@ func ValidArguments(arguments, hash string) error {
 func (v *violations) arguments(pointer, arguments, hash string) {
 	switch {
 	case len(arguments) > MaxArgumentsLength:
-		v.add(pointer, "has %d bytes; at most %d are shown to whoever decides, so send arguments_hash alone", len(arguments), MaxArgumentsLength)
+		v.add(pointer, "has %d bytes; at most %d are shown to the approver, so send arguments_hash alone", len(arguments), MaxArgumentsLength)
 	case !utf8.ValidString(arguments):
 		v.add(pointer, "is not UTF-8")
 	case !strings.EqualFold(hash, HashArguments(arguments)):

@@ -15,7 +15,7 @@ type Member struct {
 	RemovalReason string  `codec:"rr,omitempty"`
 	Barred        Instant `codec:"bt,omitempty"` // set by "no more leases": the node is on its way out and may speak no more
 	Draining      Instant `codec:"dt,omitempty"` // mints nothing and does not want to lead
-	RotateKey     uint64  `codec:"rk,omitempty"` // log index of the last wish for a new token key
+	RotateKey     uint64  `codec:"rk,omitempty"` // log index of the last request for a new token key
 }
 
 // JoinToken lets one node join, once.

@@ -31,7 +31,7 @@ const (
 	CodeRateLimited         Code = "rate-limited"         //
 	CodeLimitReached        Code = "limit-reached"        // a bound of the model, such as credentials per agent
 	CodeNoLeader            Code = "no-leader"            //
-	CodeNotFresh            Code = "not-fresh"            // this node can't vouch for its own state
+	CodeNotFresh            Code = "not-fresh"            // this node holds no valid lease
 	CodeNotLeader           Code = "not-leader"           // another node has to be asked; the hint says which
 	CodeOutcomeUnknown      Code = "outcome-unknown"      // leadership was lost while the write was under way
 	CodeOverloaded          Code = "overloaded"           //
@@ -61,7 +61,7 @@ const (
 
 	CodeProofInvalid    Code = "invalid-dpop-proof" // the DPoP proof is not good, or not for this token
 	CodeProofNonce      Code = "use-dpop-nonce"     // the DPoP proof must have the nonce that comes with this answer
-	CodeSubjectInvalid  Code = "invalid-subject"    // a token shown as proof of somebody else is not good
+	CodeSubjectInvalid  Code = "invalid-subject"    // a token shown as proof of another party is not good
 	CodeKeysUnavailable Code = "keys-unavailable"   // public keys that are published elsewhere can't be had right now
 
 	CodeJoinTokenInvalid Code = "join-token-invalid"

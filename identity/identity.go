@@ -1,7 +1,7 @@
 // Package identity is the domain of Deputy: agents, the people who lend them authority, the
 // applications they call, the delegations in between, and the handles by which any of it is stopped.
 //
-// It is the ground floor of the project: standard library only, no I/O and no clock. Whoever needs a
+// It is the lowest layer of the project: standard library only, no I/O and no clock. A caller that needs a
 // time or randomness passes it in, so that everything here is a pure function of its arguments and may
 // run inside a replicated state machine.
 //

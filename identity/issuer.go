@@ -8,7 +8,7 @@ import (
 // PrincipalClaim says which claim of an ID token names the principal.
 type PrincipalClaim string
 
-// An email names somebody only where the issuer says that it has verified it.
+// An email names a user only if the issuer has verified it.
 const (
 	ClaimEmail   PrincipalClaim = "email"
 	ClaimSubject PrincipalClaim = "sub"
@@ -49,7 +49,7 @@ type TrustedIssuer struct {
 	Revision uint64  `codec:"r"`
 }
 
-// MayName reports whether the issuer may vouch for the principal.
+// MayName reports whether the issuer may assert the principal.
 func (t *TrustedIssuer) MayName(principal string) bool {
 	if len(t.Domains) == 0 {
 		return true
@@ -63,7 +63,7 @@ func (t *TrustedIssuer) Validate() error {
 	var v violations
 	v.webAddress("/issuer", t.Issuer)
 	if len(t.Clients) == 0 {
-		v.add("/client_ids", "is empty; name the clients whose ID tokens are taken, as they stand in aud")
+		v.add("/client_ids", "is empty; name the clients whose ID tokens are taken, as they appear in aud")
 	}
 	if len(t.Clients) > MaxIssuerClients {
 		v.add("/client_ids", "has %d entries; at most %d are allowed", len(t.Clients), MaxIssuerClients)

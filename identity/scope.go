@@ -56,7 +56,7 @@ func hasRepeats(sorted []string) bool {
 // visibleOnly names the characters in words, as an OAuth error can't hold the two that are left out.
 const visibleOnly = "only visible ASCII is allowed, without the double quote and the backslash"
 
-// validScope holds a scope to scope-token of RFC 6749 section 3.3: visible ASCII but for '"' and '\'.
+// validScope holds a scope to scope-token of RFC 6749 section 3.3: visible ASCII except for '"' and '\'.
 func validScope(name string) error {
 	if name == "" {
 		return fmt.Errorf("holds an empty scope")
@@ -146,15 +146,25 @@ func (s Scopes) FirstOutside(bound Scopes) string {
 	return ""
 }
 
-// Intersect returns the scopes that are in both.
+// Intersect returns the scopes that are in both sets. It allocates only if neither set contains the other.
 func (s Scopes) Intersect(other Scopes) Scopes {
-	var both []string
-	for name := range s.All() {
-		if other.Contains(name) {
-			both = append(both, name)
-		}
+	switch {
+	case s.SubsetOf(other):
+		return s
+	case other.SubsetOf(s):
+		return other
 	}
-	return Scopes(strings.Join(both, " ")) // sorted and unique, as s is
+	var both strings.Builder
+	for name := range s.All() {
+		if !other.Contains(name) {
+			continue
+		}
+		if both.Len() > 0 {
+			both.WriteByte(' ')
+		}
+		both.WriteString(name) // sorted and unique, as s is
+	}
+	return Scopes(both.String())
 }
 
 // SubsetOf reports whether every scope of s is in bound. The empty set is a subset of any.

@@ -11,7 +11,7 @@ import (
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/internal/privatefile"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // rootTokenPrefix begins the text of every API token; api makes the others.
@@ -83,7 +83,7 @@ func (n *Node) bootstrapSteps(ctx context.Context) error {
 // shipPolicies gives a new cluster the policies that come along, in one command: all of them or none.
 func (n *Node) shipPolicies(ctx context.Context) error {
 	var all fsm.Batch
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		all.Bodies = append(all.Bodies, fsm.PutPolicy{Policy: p, IfAbsent: true})
 	}
 	if _, err := n.proposer.commit(ctx, n.id, all); err != nil {

@@ -3,6 +3,7 @@ package policy
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"hash"
 	"slices"
 	"strconv"
@@ -10,7 +11,7 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// Terms are what a session would come to, and what whoever approves it is shown: what a request leaves open follows from the
+// Terms are what a session would come to, and what the approver is shown: what a request leaves open follows from the
 // agent's defaults and from the applications, which may be changed between the approval and its use.
 type Terms struct {
 	Scopes   identity.Scopes
@@ -65,7 +66,7 @@ func SessionBinding(r *Request) string {
 }
 
 // ToolBinding stands for exactly one tool call: the same tool and arguments, under the same session. The session's
-// principal is a part of it, as whoever decides is shown one: a yes to a call for somebody else is none.
+// principal is a part of it, as the approver is shown one: a yes to a call for another user is none.
 func ToolBinding(r *ToolRequest) string {
 	b := newBinding("tool")
 	b.add(r.Session.ID)
@@ -76,15 +77,15 @@ func ToolBinding(r *ToolRequest) string {
 	return b.sum()
 }
 
-// DelegationBinding stands for exactly one delegation that a user or a runtime wants to make.
+// DelegationBinding identifies a delegation by all of its terms, without its id and creation time. Only simulations approve
+// delegations, so this binding is never stored and may differ between versions.
 func DelegationBinding(r *DelegationRequest) string {
+	terms := r.Delegation
+	terms.ID, terms.Created, terms.Expires = "", 0, terms.Expires-terms.Created
 	b := newBinding("delegation")
 	b.add(r.Principal.ID)
 	b.add(r.Agent.Name)
-	b.add(string(r.Scopes))
-	b.add(r.Reason)
-	b.add(strconv.FormatInt(r.Seconds, 10))
-	b.add(strconv.FormatInt(int64(r.MaxHops), 10))
+	b.add(fmt.Sprintf("%#v", terms))
 	return b.sum()
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // The decision lies in room of the caller's. What is left spells the handles of the agent and the principal, and
@@ -77,7 +78,7 @@ func withShipped(t testing.TB) *policy.Request {
 	r.Approval, r.Requested = nil, "zendesk.tickets.read"
 	r.Agent.Groups = []string{"support"}
 	r.Policies = shipped(identity.PolicyEnforce)
-	require.Empty(t, r.Policies.Broken())
+	require.Empty(t, r.Policies.(*cedar.Set).Broken())
 	return r
 }
 
@@ -138,7 +139,7 @@ func BenchmarkDecideWithPolicies(b *testing.B) {
 
 func BenchmarkDecideTool(b *testing.B) {
 	engine := policy.NewEngine()
-	r := toolCall(policy.Compile(many()))
+	r := toolCall(cedar.Compile(many()))
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := engine.DecideTool(r); err != nil {
@@ -159,11 +160,11 @@ func BenchmarkCompile(b *testing.B) {
 	b.Run("all", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			policy.Compile(list)
+			cedar.Compile(list)
 		}
 	})
 	b.Run("change", func(b *testing.B) {
-		var cache policy.Cache
+		var cache cedar.Cache
 		revision := uint64(0)
 		b.ReportAllocs()
 		for b.Loop() {
@@ -176,7 +177,7 @@ func BenchmarkCompile(b *testing.B) {
 }
 
 func BenchmarkCacheAt(b *testing.B) {
-	var cache policy.Cache
+	var cache cedar.Cache
 	list := many()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {

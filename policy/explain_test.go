@@ -12,12 +12,13 @@ import (
 
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 func TestExplanationListsEveryRuleAndPolicy(t *testing.T) {
 	r := atProduction()
-	r.Policies = policy.Compile([]*identity.Policy{
+	r.Policies = cedar.Compile([]*identity.Policy{
 		written("all", `forbid (principal, action, resource) when { context.chain_depth > 9 };`),
 		written("ledger", `forbid (principal, action == Action::"CreateSession", resource == Application::"ledger");`),
 		inMode(identity.PolicyMonitor, "watch", forbidAll),
@@ -67,7 +68,7 @@ func TestExplanationListsEveryRuleAndPolicy(t *testing.T) {
 }
 
 // somePolicies draws sets that speak about what drawRequest draws, in all modes, some beyond repair.
-var somePolicies = rapid.Custom(func(t *rapid.T) *policy.Set {
+var somePolicies = rapid.Custom(func(t *rapid.T) *cedar.Set {
 	var list []*identity.Policy
 	for i := range rapid.IntRange(0, 4).Draw(t, "policies") {
 		text := rapid.SampledFrom([]string{
@@ -83,7 +84,7 @@ var somePolicies = rapid.Custom(func(t *rapid.T) *policy.Set {
 		}).Draw(t, "text")
 		list = append(list, inMode(rapid.SampledFrom(identity.PolicyModes()).Draw(t, "mode"), fmt.Sprint("p", i), text))
 	}
-	return policy.Compile(list)
+	return cedar.Compile(list)
 })
 
 // Explain answers as Decide does: 100,000 requests (a fifth of that under the race detector), of which enough are granted and
@@ -163,7 +164,7 @@ func vary(r *policy.Request, n int) {
 }
 
 // requireConsistent holds an explanation to itself.
-func requireConsistent(t require.TestingT, x *policy.Explanation, set *policy.Set) {
+func requireConsistent(t require.TestingT, x *policy.Explanation, set *cedar.Set) {
 	require.Len(t, x.Rules, 9)
 	require.Len(t, x.Policies, len(set.Policies()))
 	var forbidding, monitored []string

@@ -12,12 +12,12 @@ type Grant struct {
 	self    *Grant // itself once all rules agreed: a copy would share the arrays below with the original
 	session identity.Session
 	handles []identity.Handle
-	offline bool // somebody in the audience verifies offline
+	offline bool // an application in the audience verifies offline
 	alg     identity.SigningAlg
 
 	applications []*identity.Application // of the audience, while it is being decided
 	diagnostics  Diagnostics
-	judged       bool // the policies were asked
+	evaluated    bool // the policies were asked
 
 	// The slices of a decision start out on these arrays, sized so that common requests never outgrow them.
 	chainSpace    [identity.MaxChain]identity.Actor
@@ -52,7 +52,7 @@ func (g *Grant) Handles() []identity.Handle {
 	return g.handles
 }
 
-// SigningAlg is what everybody in the audience verifies the token by.
+// SigningAlg is the algorithm that the whole audience verifies.
 func (g *Grant) SigningAlg() identity.SigningAlg { return g.alg }
 
 // Diagnostics tell which policies had a say in the last decision, also where it was a refusal. What they hold lasts

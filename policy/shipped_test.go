@@ -9,25 +9,26 @@ import (
 
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // shipped are the policies that come along, all in one mode, with the corporate network told its address range.
-func shipped(mode identity.PolicyMode) *policy.Set {
+func shipped(mode identity.PolicyMode) *cedar.Set {
 	var list []*identity.Policy
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		p.Mode = mode
 		p.Text = strings.Replace(p.Text, "192.0.2.0/24", "10.0.0.0/8", 1)
 		list = append(list, &p)
 	}
-	return policy.Compile(list)
+	return cedar.Compile(list)
 }
 
-func compiled(t testing.TB, policies ...*identity.Policy) *policy.Set {
+func compiled(t testing.TB, policies ...*identity.Policy) *cedar.Set {
 	t.Helper()
 	for _, p := range policies {
-		require.NoError(t, policy.Check(p))
+		require.NoError(t, cedar.Check(p))
 	}
-	return policy.Compile(policies)
+	return cedar.Compile(policies)
 }
 
 // atProduction is a good request of the triage agent for a system that is tagged production-write.
@@ -50,8 +51,8 @@ func approvedBy(r *policy.Request) *identity.Approval {
 
 func TestShippedPoliciesAreValidAndOnButForTheNetwork(t *testing.T) {
 	modes := map[string]identity.PolicyMode{}
-	for _, p := range policy.Shipped() {
-		require.NoError(t, policy.Check(&p))
+	for _, p := range cedar.Shipped() {
+		require.NoError(t, cedar.Check(&p))
 		require.NotEmpty(t, p.Description)
 		require.True(t, strings.HasPrefix(p.Text, "// "), "a policy begins by saying what it is for")
 		modes[p.ID] = p.Mode
@@ -244,12 +245,12 @@ unless { context.approval };`
 	for text, outdated := range map[string]bool{
 		released: true, released + "\n": true, strings.ReplaceAll(released, "\n", "\r\n"): true, strings.Replace(released, "production", "prod", 2): false,
 	} {
-		newer, ok := policy.Newer(&identity.Policy{ID: "production-write-needs-approval", Text: text})
+		newer, ok := cedar.Newer(&identity.Policy{ID: "production-write-needs-approval", Text: text})
 		require.Equal(t, outdated, ok)
 		require.Equal(t, outdated, strings.Contains(newer.Text, "context.autonomous"))
 	}
-	for _, p := range policy.Shipped() {
-		_, ok := policy.Newer(&p)
+	for _, p := range cedar.Shipped() {
+		_, ok := cedar.Newer(&p)
 		require.False(t, ok, "the newest text has no newer one")
 	}
 }

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/deputy-id/deputy/identity"
 )
@@ -25,39 +26,21 @@ type ToolRequest struct {
 	SourceIP      netip.Addr
 	Applications  Applications
 
-	Policies *Set
+	Policies Policies
 	Approval *identity.Approval
 }
 
-// Decision is what came of a request that ends in nothing but yes or no.
-type Decision struct {
-	Allowed bool
-	Diagnostics
-
-	application *identity.Application
-	judged      bool
-}
-
-// DecideTool allows a tool call, or returns an *identity.Error as Decide does; the diagnostics are there in both cases.
+// DecideTool allows a tool call, or returns an *identity.Error as Decide does. It returns diagnostics in both cases.
 func (e *Engine) DecideTool(r *ToolRequest) (Decision, error) {
-	var d Decision
-	if err := e.decideTool(r, &d, nil); err != nil {
-		return d, err
-	}
-	return d, nil
+	return decideAction(toolRules, r, r.Policies, nil)
 }
 
-// ExplainTool decides as DecideTool does, and tells how it came to that.
+// ExplainTool decides as DecideTool does, and lists the outcome of each rule and policy.
 func (e *Engine) ExplainTool(r *ToolRequest) *Explanation {
-	var d Decision
-	x := new(Explanation)
-	x.Refusal = e.decideTool(r, &d, x)
-	x.Allowed, x.Diagnostics = d.Allowed, d.Diagnostics
-	x.finish(toolRules.names(), r.Policies, d.judged)
-	return x
+	return explainAction(toolRules, r, r.Policies)
 }
 
-// toolRules are the model's own for a tool call. Whether the token was revoked the verifier has looked at.
+// toolRules are the built-in rules for a tool call. The verifier has already checked the token for revocation.
 var toolRules = rules[*ToolRequest, *Decision]{
 	{"request", checkToolRequest},
 	{"status", checkToolStatus},
@@ -105,24 +88,15 @@ func checkToolStatus(r *ToolRequest, d *Decision) *identity.Error {
 }
 
 func checkToolApplication(r *ToolRequest, d *Decision) *identity.Error {
-	app, ok := r.Applications.Application(r.Tool.Application)
-	if !ok {
-		app, ok = r.Applications.ApplicationByAudience(r.Tool.Application)
+	app, err := findApplication(r.Applications, r.Tool.Application)
+	if err != nil {
+		return err
 	}
-	if !ok {
-		return identity.Errorf(identity.CodeUnknownAudience, "%.*q is neither the name nor the audience of an application", identity.MaxAudienceLength, r.Tool.Application).
-			WithHint("list them with GET /api/v1/applications")
-	}
-	for _, uri := range r.Session.Audience {
-		if uri == app.Audience {
-			d.application = app
-			break
-		}
-	}
-	if d.application == nil {
+	if !slices.Contains(r.Session.Audience, app.Audience) {
 		return identity.Errorf(identity.CodeApplicationNotAssigned, "the session is not meant for application %q", app.Name).
 			WithHint("start a session with %q in its audience", app.Name)
 	}
+	d.application[0] = app
 	if !r.Agent.AssignedTo(app.Name) {
 		return identity.Errorf(identity.CodeApplicationNotAssigned, "agent %q is not assigned to application %q any more", r.Agent.Name, app.Name).
 			WithHint("assign it with PATCH /api/v1/agents/%s (applications)", r.Agent.Name)
@@ -138,48 +112,19 @@ func checkToolScope(r *ToolRequest, _ *Decision) *identity.Error {
 	return nil
 }
 
-func (e *Engine) decideTool(r *ToolRequest, d *Decision, x *Explanation) *identity.Error {
-	err := toolRules.run(r, d, x)
-	if err == nil || decided(err) {
-		err = e.judgeTool(r, d, err, x)
-	}
-	d.application, d.Allowed = nil, err == nil
-	return err
-}
-
-func (e *Engine) judgeTool(r *ToolRequest, d *Decision, refused *identity.Error, x *Explanation) *identity.Error {
-	d.judged = true
-	if r.Policies.idle(actCallTool, r.Agent.Type) {
-		return refused
-	}
-	f := e.room()
-	defer e.done(f)
-	r.facts(d, f)
-	v := r.Policies.judge(f, nil, &d.Diagnostics, x)
-	switch {
-	case v.policy == nil:
-		return refused
-	case refused != nil:
-		return refused.WithPolicy(v.policy.ID)
-	}
-	return v.refusal(actCallTool)
-}
-
-func (r *ToolRequest) facts(d *Decision, f *facts) {
+func (r *ToolRequest) facts(d *Decision) Facts {
 	s := r.Session
-	f.act, f.now, f.agent, f.user, f.tool = actCallTool, r.Now, r.Agent, r.Principal, &r.Tool
-	f.requested, f.defaults = s.Scopes, r.Agent.DefaultScopes
-	f.depth = int64(len(s.Chain))
+	f := Facts{
+		Action: CallTool, Now: r.Now, Agent: r.Agent, User: r.Principal, Tool: &r.Tool, ArgumentsHash: r.ArgumentsHash,
+		Scopes: s.Scopes, Depth: int64(len(s.Chain)),
+		Reason: s.TriggerReason, SourceIP: r.SourceIP.Unmap(), Seconds: max(0, int64(s.Expires-r.Now)/1000),
+		Approved: r.Approval != nil && r.Approval.Covers(r.Agent.Name, ToolBinding(r), r.Now),
+	}
 	if len(s.Chain) > 1 {
-		f.parent = s.Chain[len(s.Chain)-2].Agent
+		f.ParentAgent = s.Chain[len(s.Chain)-2].Agent
 	}
-	f.trigger, f.source, f.arguments = s.TriggerReason, r.SourceIP.Unmap(), r.ArgumentsHash
-	f.seconds = max(0, int64(s.Expires-r.Now)/1000)
-	f.application = &noApplication
-	if d.application != nil {
-		f.application = d.application
-		f.only[0] = d.application
-		f.applications = f.only[:]
+	if d.application[0] != nil {
+		f.Applications = d.application[:]
 	}
-	f.approval = r.Approval != nil && r.Approval.Covers(r.Agent.Name, ToolBinding(r), r.Now)
+	return f
 }

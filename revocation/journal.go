@@ -8,7 +8,7 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// Bounds of a Journal. Whoever follows it and is further behind than this begins again with the whole set.
+// Bounds of a Journal. A follower that is further behind than this begins again with the whole set.
 const (
 	// MaxJournalEntries bounds the handles in the changes that are kept: some 8 MB, and seconds of the largest flood.
 	MaxJournalEntries = 1 << 16
@@ -48,8 +48,8 @@ type Position struct {
 // asking about every handle. An entry is in the set before it is in the journal: who takes a cursor first and then
 // walks the set misses nothing.
 //
-// What it keeps is bounded, and nobody who writes to it ever waits for anybody who reads. All methods are safe for
-// concurrent use. The log may be applied without anybody following: what it calls does nothing on a nil Journal.
+// What it keeps is bounded, and a writer never waits for a follower. All methods are safe for
+// concurrent use. The log may be applied without followers: what it calls does nothing on a nil Journal.
 type Journal struct {
 	set *Set
 
@@ -59,7 +59,7 @@ type Journal struct {
 	entries  int    // in changes
 	since    uint64 // every change by the log after this index is in changes
 	position Position
-	more     chan struct{} // closed with the next change; nil while nobody waits
+	more     chan struct{} // closed with the next change; nil while no reader waits
 }
 
 // NewJournal begins the journal of a set that is empty.
@@ -176,7 +176,7 @@ func (j *Journal) Position() Position {
 	return j.position
 }
 
-// Begin returns a cursor behind the latest change, and how far the set has come there. Whoever walks the set after
+// Begin returns a cursor behind the latest change, and how far the set has come there. A caller that walks the set after
 // this call, and then reads from the cursor, misses nothing.
 func (j *Journal) Begin() (cursor uint64, at Position) {
 	j.mu.RLock()
@@ -186,7 +186,7 @@ func (j *Journal) Begin() (cursor uint64, at Position) {
 
 func (j *Journal) end() uint64 { return j.first + uint64(len(j.changes)) }
 
-// Resume returns a cursor for somebody who has all that the log had brought up to an index; false where changes after
+// Resume returns a cursor for a follower that has all that the log had brought up to an index; false where changes after
 // it have been dropped. What was denied ahead of the log before the cursor is for the caller to look up: see
 // Set.Unconfirmed.
 func (j *Journal) Resume(index uint64) (cursor uint64, ok bool) {

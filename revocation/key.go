@@ -73,22 +73,6 @@ func (k *key) read() {
 	}
 }
 
-// partCount is how many parts a set has.
-const (
-	partBits  = 3
-	partCount = 1 << partBits
-	// partFactor brings the seven beginnings of what tokens list into parts of their own.
-	partFactor = 0x192b
-)
-
-// partOf says by a handle's first four characters alone in which part it is kept, however it goes on.
-func partOf(text string) uint32 {
-	if len(text) < len(identity.PrefixSession) {
-		return 0
-	}
-	return (uint32(text[0]) | uint32(text[1])<<8 | uint32(text[2])<<16 | uint32(text[3])<<24) * partFactor >> (32 - partBits)
-}
-
 func kindOf(text string) kind {
 	switch {
 	case strings.HasPrefix(text, identity.PrefixSession):

@@ -95,7 +95,7 @@ func (p *part) purge(s *Set, i int, now identity.Instant, provisionalOnly bool) 
 		p.publish(uint64(i), sh.rebuilt(t, s.seed))
 		cost *= rebuildPrice
 	}
-	// Counted down after nobody can find them any more; see add.
+	// Counted down after no reader can find them any more; see add.
 	s.live.Add(-int64(removed))
 	return removed, cost
 }

@@ -72,40 +72,6 @@ func (s *Set) part(k *key) *part {
 // NewSet returns an empty set. It holds nothing until handles are added, and then some 200 KiB for each beginning that they have.
 func NewSet() *Set { return &Set{seed: maphash.MakeSeed()} }
 
-// Revoked reports whether any of the handles is in the set. It allocates nothing for handles of the shapes
-// that identity makes; hand it an existing slice where the call goes through an interface.
-//
-// An entry counts until it is purged, not until its expiry: the caller's clock has no say.
-func (s *Set) Revoked(handles ...identity.Handle) bool {
-	if s.live.Load() == 0 {
-		return false
-	}
-	// What leaves this loop early is an answer; what goes on has been predicted. So while the processor waits for the line
-	// of one handle, it is already at the next, or at what the caller does next.
-	for _, h := range handles {
-		p := s.parts[partOf(string(h))].Load()
-		if p == nil {
-			continue
-		}
-		hash := maphash.String(s.seed, string(h))
-		l := p.heads[hash>>(64-shardBits)].line(hash)
-		if l != nil && l.may(tagOf(hash)) != 0 && p.holds(hash, h) {
-			return true
-		}
-	}
-	return false
-}
-
-// holds finds out what a line leaves open.
-func (p *part) holds(hash uint64, h identity.Handle) bool {
-	k := key{hash: hash, text: string(h)}
-	if !p.heads[k.shard()].has(hash) {
-		return false
-	}
-	t := p.tables[k.shard()].Load()
-	return t != nil && t.find(&k) != nil
-}
-
 // Add puts an entry into the set and reports whether its handle was not there before. Of two entries for one
 // handle a final one wins over a provisional one, and else the later expiry.
 //

@@ -15,7 +15,7 @@ import (
 //   - An entry is written once: its key, then its mark, then its number, then the tag that makes it findable. A reader
 //     loads the tag, or the mark, first, and these are atomic, so that the plain writes are ordered before its reading.
 //   - An entry never moves within its chunk, and its place is never used for another. Removing it marks it as dead.
-//   - Whoever needs more room makes another table and swaps the shard's pointer. The two share what did not have to
+//   - A writer that needs more space makes another table and swaps the shard's pointer. The two share what did not have to
 //     grow, so a reader of the old one may meet a number that is past what it has: that of an entry which was added
 //     after it began to read, and which it may leave out.
 //   - An index is never full, so that every probe ends at an empty place.
@@ -138,7 +138,7 @@ func (c *slot) hash(m mark, seed maphash.Seed) uint64 {
 	return maphash.Bytes(seed, appendID(spelled[:0], m.kind(), c.a, c.b))
 }
 
-// walk yields the entries whose marks are wanted, and reports whether whoever takes them wants more.
+// walk yields the entries whose marks are wanted, and reports whether the caller wants more.
 func (t *table) walk(wanted func(mark) bool, yield func(Entry) bool) bool {
 	for _, chunk := range t.chunks {
 		for i := range chunk {

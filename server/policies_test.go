@@ -8,7 +8,7 @@ import (
 
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 	"github.com/deputy-id/deputy/server"
 	"github.com/deputy-id/deputy/test/testcluster"
 )
@@ -31,7 +31,7 @@ func TestNewClusterBeginsWithPoliciesThatOperatorsOwn(t *testing.T) {
 		require.EqualValues(t, 1, p.Version)
 	}
 	want := map[string]identity.PolicyMode{}
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		want[p.ID] = p.Mode
 	}
 	require.Equal(t, want, modes)

@@ -1,4 +1,4 @@
-// Package sessions remembers which sessions this node has started, so that somebody can ask for them.
+// Package sessions remembers which sessions this node has started, so that operators can list them.
 //
 // A session lives in its token, and nothing is written when one is minted: no token is good or bad because of what is
 // in here. An Index is a memory for people who look: those who want to see what an agent is doing right now, or what
@@ -8,7 +8,7 @@
 // It is filled at every mint, a few hundred thousand times a second on a large machine, and read by people. So to add
 // costs one short lock of one of four shards and no allocation once the index is warm, and what many sessions
 // have in common is kept once. Reading may cost more, but never holds a lock for longer than some hundred records
-// take, as somebody is minting meanwhile.
+// take, as mints continue meanwhile.
 //
 // There is no clock in here. The time is that of the session which is added, or the caller's.
 package sessions
@@ -41,41 +41,6 @@ func NewIndex(bytes int) *Index {
 	return x
 }
 
-// Add remembers a session. The handles are all that its token rests on; key is the handle of the key that signed it,
-// which is in no token. Nothing that is passed is kept, but for copies of its texts. A session that is there already
-// stays as it is.
-//
-// Where there is no room, those that end soonest in the same shard make some, and are counted as dropped.
-func (x *Index) Add(s *identity.Session, handles []identity.Handle, key identity.Handle) {
-	var space [1 << 10]byte // usual shapes have half of it; a longer one is moved to the heap
-	var d draft
-	if shape, ok := d.prepare(s, handles, key, space[:0]); ok {
-		d.shape = shape
-		x.shard(d.id).add(&d)
-	}
-}
-
-// shard is that of an id: by its last bits, which are random.
-func (x *Index) shard(i id) *shard { return &x.shards[i.lo%shardCount] }
-
-// Get returns a session that has not ended at now.
-func (x *Index) Get(sessionID string, now identity.Instant) (Entry, bool) {
-	i, ok := parseID(identity.PrefixSession, sessionID)
-	if !ok {
-		return Entry{}, false
-	}
-	return x.shard(i).entry(i, now)
-}
-
-// Purge forgets the sessions that have ended at now. Adding does the same a little at a time; this is for a node that
-// mints no more.
-func (x *Index) Purge(now identity.Instant) {
-	for i := range x.shards {
-		for x.shards[i].purge(now) {
-		}
-	}
-}
-
 // Stats are the state of an Index.
 type Stats struct {
 	Sessions int
@@ -102,26 +67,12 @@ func (x *Index) Stats(now identity.Instant) Stats {
 	return all
 }
 
-// Entry is one session as it is told to others.
-type Entry struct {
-	ID            string            `json:"id"`
-	Node          string            `json:"node,omitempty"` // that started it; for whoever gathers from many
-	Chain         []string          `json:"chain"`          // agents, oldest first; the last one acts
-	Principal     string            `json:"principal"`      // "" for an autonomous run
-	Scopes        identity.Scopes   `json:"scopes"`         //
-	Audience      []string          `json:"audience"`       //
-	Delegation    string            `json:"delegation"`     // "" for an autonomous run
-	Parent        string            `json:"parent"`         // the session that it is a hop of, or ""
-	TriggerReason string            `json:"trigger_reason"` //
-	Started       identity.Instant  `json:"started"`        // as its id says
-	Expires       identity.Instant  `json:"expires"`        // as its token says
-	Handles       []identity.Handle `json:"handles"`        // all that it rests on, its own first, the signing key's as well
-}
-
-// Agent is the one that acts.
-func (e *Entry) Agent() string {
-	if len(e.Chain) == 0 {
-		return "" // of no session in an Index, but an Entry may come from elsewhere
+func (s *shard) stats(now identity.Instant) Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stats := Stats{Sessions: s.n, Bytes: s.bytes, DroppedEver: s.droppedEver}
+	if now < s.droppedUntil {
+		stats.Dropped, stats.DroppedUntil = s.dropped, s.droppedUntil
 	}
-	return e.Chain[len(e.Chain)-1]
+	return stats
 }

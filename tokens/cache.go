@@ -14,7 +14,7 @@ import (
 // Memory is bounded by the number of entries: each costs 41 bytes from the start, and about 1.3 kB more
 // once its token has been verified. It is split into buckets of eight entries with a lock each; a full bucket
 // gives up the entry that was not used since the bucket's hand last passed over it. A new entry counts as
-// unused, so that a flood of tokens that nobody presents does not drive out those in use.
+// unused, so that a flood of tokens that no caller presents does not drive out those in use.
 //
 // The nil Cache is valid and remembers nothing. All methods are safe for concurrent use.
 type Cache struct {
@@ -36,7 +36,7 @@ type bucket struct {
 	used    uint8 // a bit for each entry that was found since the hand passed
 	hand    uint8
 	digests [bucketEntries]digest
-	claims  [bucketEntries]*Claims // nil where Mint signed the token and nobody has presented it yet
+	claims  [bucketEntries]*Claims // nil where Mint signed the token and no caller has presented it yet
 }
 
 // NewCache makes a cache for at least that many entries: the number is rounded up to eight times a power of

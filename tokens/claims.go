@@ -13,7 +13,7 @@ import (
 // neither handles nor a chain, and no session.
 type Claims struct {
 	Issuer    string
-	Subject   string // the principal, or the first agent of the chain where nobody is behind it
+	Subject   string // the principal, or the first agent of the chain where no user is behind it
 	Audience  []string
 	ClientID  string // the agent that acts now
 	Scopes    identity.Scopes
@@ -27,7 +27,7 @@ type Claims struct {
 	KID       string
 
 	// Confirmation is the thumbprint of the key whose holder alone may use the token (`cnf.jkt`, RFC 9449 section 6):
-	// whoever accepts the token must ask for a proof by that key. Empty: whoever bears it may use it.
+	// a service that accepts the token must ask for a proof by that key. Empty: any bearer may use it.
 	Confirmation string
 
 	handles []identity.Handle // Ancestry and, last, the key's handle

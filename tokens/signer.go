@@ -123,7 +123,7 @@ func LoadSigner(path string, alg identity.SigningAlg) (*Signer, error) {
 		return nil, fmt.Errorf("token key %s is not a regular file: move it away and start again, and the node makes a new key", path)
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return nil, fmt.Errorf("token key %s has mode %04o, so others may have read it: if nobody has, chmod 600 it; "+
+		return nil, fmt.Errorf("token key %s has mode %04o, so others may have read it: if no other user has, chmod 600 it; "+
 			"else revoke the handle of the key, delete the file and start again, and the node makes a new key", path, mode)
 	}
 	content, err := readFile(path)
@@ -179,19 +179,6 @@ func newSigner(private privateKey) *Signer {
 		answers: header(introspectionType),
 		handles: []identity.Handle{identity.KeyHandle(kid)},
 	}
-}
-
-// appendSigned appends one of the signer's headers, the payload and the signature of both.
-func (s *Signer) appendSigned(dst []byte, header string, payload []byte) ([]byte, error) {
-	start := len(dst)
-	out := append(dst, header...)
-	out = segment.AppendEncode(out, payload)
-	signature, err := s.private.sign(out[start:])
-	if err != nil {
-		return dst, err
-	}
-	out = append(out, '.')
-	return segment.AppendEncode(out, signature[:]), nil
 }
 
 // KID is the key's thumbprint (RFC 7638), which names it in tokens, in the JWKS and in its handle.

@@ -28,7 +28,7 @@ type VerifierOptions struct {
 
 // Verifier checks tokens. It is safe for concurrent use.
 type Verifier struct {
-	options VerifierOptions // unexported, so that nobody can take the checker away
+	options VerifierOptions // unexported, so that no caller can take the checker away
 }
 
 // NewVerifier fails where anything but the cache is missing.

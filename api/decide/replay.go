@@ -12,6 +12,7 @@ import (
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // replayTime bounds how long one answer goes through records; what is left is for the next one.
@@ -24,8 +25,8 @@ var replayedKinds = []audit.Kind{audit.KindMint, audit.KindExchange, audit.KindE
 type replay struct {
 	*handlers
 	c       *api.Call
-	present *policy.Set // the policies of now
-	drafted *policy.Set // with the drafts among them
+	present *cedar.Set // the policies of now
+	drafted *cedar.Set // with the drafts among them
 	grant   policy.Grant
 	tally   tally
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // decision decides on a request with some policies. The error says that there is none.
-type decision func(*policy.Set) (*identity.Error, policy.Diagnostics, error)
+type decision func(*cedar.Set) (*identity.Error, policy.Diagnostics, error)
 
 // skipped is why a record can't be decided again.
 type skipped struct{ reason, detail string }
@@ -131,7 +132,7 @@ func agentsOf(e *audit.Entry) (chain []identity.Actor) {
 func approved(e *audit.Entry) bool { return e.Approval != "" && e.Decision == audit.Allowed }
 
 func (r *replay) decideSession(e *audit.Entry, requested policy.Request) decision {
-	return func(set *policy.Set) (*identity.Error, policy.Diagnostics, error) {
+	return func(set *cedar.Set) (*identity.Error, policy.Diagnostics, error) {
 		r.c.Session.Request = requested
 		if err := r.PrepareSession(r.c); err != nil {
 			return nil, policy.Diagnostics{}, err
@@ -203,7 +204,7 @@ func (r *replay) evaluation(e *audit.Entry) (decision, skipped) {
 }
 
 func (r *replay) decideTool(e *audit.Entry, request *policy.ToolRequest) decision {
-	return func(set *policy.Set) (*identity.Error, policy.Diagnostics, error) {
+	return func(set *cedar.Set) (*identity.Error, policy.Diagnostics, error) {
 		request.Policies, request.Approval = set, nil
 		if approved(e) {
 			request.Approval = approvalOf(request.Agent.Name, policy.ToolBinding(request), request.Now)
@@ -219,7 +220,7 @@ func (r *replay) decideAsAgent(e *audit.Entry, requested policy.Request, tool *p
 	if e.Action != wire.ActionCallTool {
 		return session
 	}
-	return func(set *policy.Set) (*identity.Error, policy.Diagnostics, error) {
+	return func(set *cedar.Set) (*identity.Error, policy.Diagnostics, error) {
 		if refusal, d, err := session(set); refusal != nil || err != nil {
 			return refusal, d, err
 		}
@@ -247,7 +248,7 @@ func (r *replay) delegation(e *audit.Entry) (decision, skipped) {
 	if !ok {
 		return nil, gone("agent")
 	}
-	return func(set *policy.Set) (*identity.Error, policy.Diagnostics, error) {
+	return func(set *cedar.Set) (*identity.Error, policy.Diagnostics, error) {
 		request.Policies = set
 		d, err := r.Policy.DecideDelegation(request)
 		return refusalAgain(err), d.Diagnostics, nil

@@ -12,12 +12,13 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 // simulation is a hypothetical request.
 type simulation struct {
 	wire.SimulateRequest
-	policies *policy.Set // with the drafts among them
+	policies *cedar.Set // with the drafts among them
 	source   netip.Addr
 }
 
@@ -114,7 +115,7 @@ func (a *handlers) readSimulation(c *api.Call, s *simulation) error {
 }
 
 // drafted is the policies of the call's state with drafts in their places.
-func (a *handlers) drafted(c *api.Call, drafts []wire.PolicyRequest) (*policy.Set, error) {
+func (a *handlers) drafted(c *api.Call, drafts []wire.PolicyRequest) (*cedar.Set, error) {
 	if len(drafts) == 0 {
 		return a.PoliciesOf(c), nil
 	}
@@ -351,7 +352,7 @@ func approvalOf(agent, binding string, now identity.Instant) *identity.Approval 
 }
 
 // unreached is a refusal that comes before any rule or policy.
-func unreached(set *policy.Set, refusal *identity.Error) *policy.Explanation {
+func unreached(set *cedar.Set, refusal *identity.Error) *policy.Explanation {
 	x := &policy.Explanation{Refusal: refusal}
 	for _, p := range set.Policies() {
 		outcome := policy.OutcomeNotReached

@@ -11,7 +11,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 func (a *app) policyCommand() *cobra.Command {
@@ -208,7 +208,7 @@ func (a *app) policySchema() *cobra.Command {
 		Example: "  deputy policy schema > deputy.cedarschema",
 		Args:    exactly(),
 		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprint(a.out, policy.Schema())
+			_, err := fmt.Fprint(a.out, cedar.Schema())
 			return err
 		},
 	}
@@ -217,7 +217,7 @@ func (a *app) policySchema() *cobra.Command {
 func (a *app) policyInstallDefaults(r resource) *cobra.Command {
 	cmd := r.command("install-defaults", "Create the default policies that are missing", "", func(in *input) (any, error) {
 		created := []*wire.Policy{}
-		for _, p := range policy.Shipped() {
+		for _, p := range cedar.Shipped() {
 			current, err := policyOrNone(in.ctx, in.client, p.ID)
 			if err != nil {
 				return nil, err
@@ -245,7 +245,7 @@ func (a *app) policyInstallDefaults(r resource) *cobra.Command {
 
 // newerText is what a policy would be with the text that it comes along with today, nil where it has that or one of its own.
 func newerText(p *wire.Policy) *policyFile {
-	latest, ok := policy.Newer(&identity.Policy{ID: p.ID, Text: p.Text})
+	latest, ok := cedar.Newer(&identity.Policy{ID: p.ID, Text: p.Text})
 	if !ok {
 		return nil
 	}

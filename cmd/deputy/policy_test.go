@@ -10,7 +10,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 const noDeleting = "@description(\"Nobody deletes tickets\")\nforbid (principal is Agent, action == Action::\"CreateSession\", resource)\nwhen { context.requested_scopes.contains(\"zendesk.tickets.assign\") };\n"
@@ -30,7 +30,7 @@ func TestPoliciesOfAFolderAreShownThenApplied(t *testing.T) {
 	into[wire.Agent](t, triageAgent, "agent", "create", "-f", "-")
 	require.Equal(t, exitDone, deputy(t, "", "agent", "assign", "support-triage-agent", "zendesk").code)
 	shipped := len(*into[[]wire.Policy](t, "", "policy", "list"))
-	require.Equal(t, len(policy.Shipped()), shipped)
+	require.Equal(t, len(cedar.Shipped()), shipped)
 
 	writeFiles(t, map[string]string{
 		"p/no-assigning.cedar": noDeleting, "p/policies.yaml": "no-assigning: {mode: monitor, description: for now}\n",
@@ -111,7 +111,7 @@ func TestDraftsAreReplayedFromTheCommandLine(t *testing.T) {
 	require.Len(t, replay.Examples, 1)
 	require.Equal(t, session.SessionID, replay.Examples[0].SessionID)
 	require.Equal(t, exitDone, deputy(t, "", "audit", "query", "--session", session.SessionID).code)
-	require.Len(t, *into[[]wire.Policy](t, "", "policy", "list"), len(policy.Shipped()), "nothing was put")
+	require.Len(t, *into[[]wire.Policy](t, "", "policy", "list"), len(cedar.Shipped()), "nothing was put")
 
 	require.Equal(t, exitFailed, deputy(t, "", "policy", "simulate", "--file", "bad.cedar", "--since", "2020-01-01T00:00:00Z").code)
 	for _, wrong := range [][]string{{"--since", "2020-01-01T00:00:00Z"}, {"--file", "no-assigning.cedar", "--since", "yesterday"}, {"--since", "1h", "--tool", "x", "--application", "y"}, {"--file", "no-assigning.cedar", "--since", "1h", "--examples", "0"}} {

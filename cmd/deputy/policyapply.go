@@ -18,7 +18,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 )
 
 const (
@@ -76,7 +76,7 @@ func (a *app) readPolicies(path string) ([]policyFile, error) {
 		if f.Mode != "" {
 			checked.Mode = identity.PolicyMode(f.Mode)
 		}
-		if err := policy.Check(&checked); err != nil {
+		if err := cedar.Check(&checked); err != nil {
 			wrong = append(wrong, fmt.Errorf("%s: %w", p, err))
 		}
 		files = append(files, f)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 	"github.com/deputy-id/deputy/policy/policytest"
 )
 
@@ -36,13 +36,13 @@ docs/policies.md describes the format of the cases.`,
 	return cmd
 }
 
-func (a *app) policiesToTest(dir string) (*policy.Set, error) {
+func (a *app) policiesToTest(dir string) (*cedar.Set, error) {
 	var all []*identity.Policy
 	if dir == "" {
-		for _, p := range policy.Shipped() {
+		for _, p := range cedar.Shipped() {
 			all = append(all, &p)
 		}
-		return policy.Compile(all), nil
+		return cedar.Compile(all), nil
 	}
 	files, err := a.readPolicies(dir)
 	if err != nil {
@@ -55,7 +55,7 @@ func (a *app) policiesToTest(dir string) (*policy.Set, error) {
 		}
 		all = append(all, p)
 	}
-	return policy.Compile(all), nil
+	return cedar.Compile(all), nil
 }
 
 // testedCase is one case in the answer.
@@ -68,7 +68,7 @@ type testedCase struct {
 	Got    string `json:"got,omitempty"`
 }
 
-func (a *app) testPolicies(set *policy.Set, paths []string) error {
+func (a *app) testPolicies(set *cedar.Set, paths []string) error {
 	cases, failed := []testedCase{}, 0
 	for _, path := range paths {
 		text, err := a.readFile(path, policytest.MaxBytes)

@@ -81,40 +81,6 @@ type Principal struct {
 	Groups []string `yaml:"groups"`
 }
 
-// Case is one request and what is expected of it.
-type Case struct {
-	Name   string `yaml:"name"`
-	Action string `yaml:"action"` // CreateSession where it is left out, or CallTool, Delegate
-
-	Agent     string   `yaml:"agent"`
-	Principal string   `yaml:"principal"` // none: an autonomous run
-	Chain     []string `yaml:"chain"`     // the agents before this one, the first one first
-	Scopes    []string `yaml:"scopes"`
-	Audience  []string `yaml:"audience"`
-	Reason    string   `yaml:"trigger_reason"`
-	Seconds   int64    `yaml:"max_duration_seconds"`
-	MaxHops   uint8    `yaml:"max_hops"` // of a delegation
-	Tool      *Tool    `yaml:"tool"`
-	SourceIP  string   `yaml:"source_ip"`
-	Time      string   `yaml:"time"` // Monday 5 January 2026, noon UTC, where it is left out
-	Approved  bool     `yaml:"approved"`
-
-	Expect    string    `yaml:"expect"`    // allow or deny
-	Policy    string    `yaml:"policy"`    // that refuses, where it is given
-	Code      string    `yaml:"code"`      // of the refusal, where it is given
-	Monitored *[]string `yaml:"monitored"` // exactly the policies that would forbid in mode monitor, where it is given
-
-	line int
-}
-
-// Tool is the tool that is called.
-type Tool struct {
-	Name          string `yaml:"name"`
-	Application   string `yaml:"application"`
-	RequiredScope string `yaml:"required_scope"`
-	ArgumentsHash string `yaml:"arguments_hash"`
-}
-
 // Parse reads a file. The name is for messages. Errors are *identity.Error with the line where something is wrong.
 func Parse(name string, data []byte) (*File, error) {
 	if len(data) > MaxBytes {

@@ -8,21 +8,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/identity"
-	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/cedar"
 	"github.com/deputy-id/deputy/policy/policytest"
 )
 
 // shipped are the policies that come along, with a network of which they only take note.
-func shipped() *policy.Set {
+func shipped() *cedar.Set {
 	var list []*identity.Policy
-	for _, p := range policy.Shipped() {
+	for _, p := range cedar.Shipped() {
 		if p.Mode == identity.PolicyOff {
 			p.Mode = identity.PolicyMonitor
 			p.Text = strings.Replace(p.Text, "192.0.2.0/24", "10.0.0.0/8", 1)
 		}
 		list = append(list, &p)
 	}
-	return policy.Compile(list)
+	return cedar.Compile(list)
 }
 
 func TestShippedPoliciesMeanWhatTheirCasesSay(t *testing.T) {
@@ -54,7 +54,7 @@ func run(t *testing.T, cases string, texts ...string) []policytest.Result {
 	for i, text := range texts {
 		list = append(list, &identity.Policy{ID: string(rune('a' + i)), Mode: identity.PolicyEnforce, Text: text})
 	}
-	return file.Run(policy.Compile(list))
+	return file.Run(cedar.Compile(list))
 }
 
 func TestCaseThatDoesNotHoldSaysWhatCameInstead(t *testing.T) {

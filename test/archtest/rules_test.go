@@ -66,6 +66,11 @@ var layers = []layer{
 		reason:    "what a node remembers of the sessions that it started decides nothing; were it to know tokens or revocations, somebody would come to ask it instead of those",
 	},
 	{
+		dir:       "policy/cedar",
+		mayImport: []string{"identity", "policy"},
+		reason:    "it implements the interface that policy declares, so that client and tokens do not link Cedar",
+	},
+	{
 		dir:       "policy/policytest",
 		mayImport: []string{"identity", "policy"},
 		reason:    "a file of cases is held to the engine from outside, so that nothing is decided for tests that is not decided for requests",
@@ -97,7 +102,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "api",
-		mayImport: []string{"identity", "revocation", "policy", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api/wire"},
+		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api/wire"},
 		reason:    "handlers use the layers below and are wired from above; importing server would close the circle",
 	},
 	{
@@ -107,12 +112,12 @@ var layers = []layer{
 	},
 	{
 		dir:       "api/admin",
-		mayImport: []string{"api", "api/wire", "fsm", "identity", "policy", "proofs", "sessions"},
+		mayImport: []string{"api", "api/wire", "fsm", "identity", "policy", "policy/cedar", "proofs", "sessions"},
 		reason:    reasonHandlers,
 	},
 	{
 		dir:       "api/decide",
-		mayImport: []string{"api", "api/wire", "audit", "identity", "policy", "tokens"},
+		mayImport: []string{"api", "api/wire", "audit", "identity", "policy", "policy/cedar", "tokens"},
 		reason:    reasonHandlers,
 	},
 	{
@@ -132,12 +137,12 @@ var layers = []layer{
 	},
 	{
 		dir:       "node",
-		mayImport: []string{"identity", "revocation", "policy", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api", "api/wire", "internal/privatefile"},
+		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api", "api/wire", "internal/privatefile"},
 		reason:    "the protocols between members implement the ports of api; they know neither its handlers nor the configuration file",
 	},
 	{
 		dir:       "server",
-		mayImport: []string{"identity", "policy", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine"},
+		mayImport: []string{"identity", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine"},
 		reason:    "the composition root may hold everything below it and nothing above",
 	},
 	{
@@ -165,7 +170,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "cmd/deputy",
-		mayImport: []string{"identity", "policy", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine"},
+		mayImport: []string{"identity", "policy", "policy/cedar", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine"},
 		reason:    "the command turns flags into options and answers into text; what it needs of the inner packages it asks of server or over the wire",
 	},
 	{
@@ -272,7 +277,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:   "github.com/cedar-policy/cedar-go",
-		users:  []string{"policy"},
+		users:  []string{"policy/cedar"},
 		reason: "a policy language is what policies are written in and no more; who decides by its types would decide beside the model's own rules (its parser, validator and syntax tree are still called experimental by their authors: behind policy they can change)",
 	},
 	{
@@ -352,18 +357,19 @@ var restrictions = []restricted{
 
 // stdlibOnly are packages that import the standard library and the packages they may, but no other module than besides has.
 var stdlibOnly = map[string]string{
-	"identity":   "the domain must outlive every dependency",
-	"proofs":     "what reads the bytes of strangers is to be read in full, and to mean what the RFCs say rather than what a library took them for",
-	"policy":     "what decides about authority is to be read in full; of other people's code there is the language that policies are written in, and nothing else",
-	"revocation": "the set is on every hot path and holds the promise of the project; nobody else's code belongs there",
-	"sessions":   "it is filled at every mint and bounded by bytes that it counts itself",
-	"api/wire":   "wire types are linked into other people's programs",
-	"client":     "a client is linked into other people's programs and brings them no dependency",
+	"identity":     "the domain must outlive every dependency",
+	"proofs":       "what reads the bytes of strangers is to be read in full, and to mean what the RFCs say rather than what a library took them for",
+	"policy":       "client imports it through tokens, and must not bring dependencies",
+	"policy/cedar": "what decides about authority is to be read in full; of other people's code there is the language that policies are written in, and nothing else",
+	"revocation":   "the set is on every hot path and holds the promise of the project; nobody else's code belongs there",
+	"sessions":     "it is filled at every mint and bounded by bytes that it counts itself",
+	"api/wire":     "wire types are linked into other people's programs",
+	"client":       "a client is linked into other people's programs and brings them no dependency",
 }
 
 // besides are the modules that such a package imports all the same.
 var besides = map[string][]string{
-	"policy": {"github.com/cedar-policy/cedar-go"},
+	"policy/cedar": {"github.com/cedar-policy/cedar-go"},
 }
 
 // noOutside are packages of the standard library that a package without I/O does not import.
@@ -374,10 +380,11 @@ var noOutside = []string{
 
 // pure are packages without I/O, clock and randomness.
 var pure = map[string]string{
-	"identity": "everything in the domain may run inside a replicated state machine",
-	"policy":   "a decision must follow from its request alone, or it can't be explained afterwards",
-	"proofs":   "what a token is worth must follow from its bytes, the keys and the time that was passed in, or no test could show it",
-	"sessions": "the time comes with the session or the question, so that what has ended is one thing to all who ask",
+	"identity":     "everything in the domain may run inside a replicated state machine",
+	"policy/cedar": "a verdict must follow from the facts alone",
+	"policy":       "a decision must follow from its request alone, or it can't be explained afterwards",
+	"proofs":       "what a token is worth must follow from its bytes, the keys and the time that was passed in, or no test could show it",
+	"sessions":     "the time comes with the session or the question, so that what has ended is one thing to all who ask",
 }
 
 // deterministic are packages in which the same input gives the same state on every node.
