@@ -270,6 +270,6 @@ func (l *Log) close(ctx context.Context) error {
 	if whole {
 		err = errors.Join(err, l.sealer.seal(true))
 	}
-	l.metrics.unregister()
+	l.metrics.Unregister()
 	return errors.Join(err, l.peers.close(), l.writer.file.Close(), l.lock.Close())
 }

@@ -1,17 +1,17 @@
 package audit
 
 import (
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/deputy-id/deputy/internal/metricset"
 )
 
 // metrics of one log. Every series is there from the start, so that an alert on a rate sees the first event.
 type metrics struct {
+	metricset.Set
 	records      []prometheus.Counter // by class
-	byKind       *prometheus.CounterVec
 	own          prometheus.Counter
 	refused      prometheus.Counter
 	dropped      prometheus.Counter
@@ -19,47 +19,29 @@ type metrics struct {
 	batch        prometheus.Histogram
 	syncSeconds  prometheus.Histogram
 	unsealed     prometheus.Counter
-
-	registerer prometheus.Registerer // nil while not registered
-	collectors []prometheus.Collector
 }
 
 func newMetrics() *metrics {
-	m := &metrics{
-		byKind: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "deputy_audit_records_total", Help: "Audit records that were written, by kind and decision.",
-		}, []string{"kind", "decision"}),
-		own: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "deputy_audit_own_records_total", Help: "Records that the audit log wrote about itself, but for headers and checkpoints.",
-		}),
-		refused: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "deputy_audit_refused_total", Help: "Audit records that could not be written; what they spoke of was refused.",
-		}),
-		dropped: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "deputy_audit_dropped_total", Help: "Audit records that were dropped because the queue was full.",
-		}),
-		writeSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "deputy_audit_write_seconds", Help: "Time of one write to the audit log.",
-			Buckets: prometheus.ExponentialBuckets(0.00001, 4, 10), // 10 µs to 2.6 s
-		}),
-		batch: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "deputy_audit_batch_records", Help: "Audit records that were gathered for one turn of the writer.",
-			Buckets: prometheus.ExponentialBuckets(1, 4, 8), // 1 to 16,384
-		}),
-		syncSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "deputy_audit_sync_seconds", Help: "Time of one sync of the audit log.",
-			Buckets: prometheus.ExponentialBuckets(0.0001, 4, 9), // 0.1 ms to 6.5 s
-		}),
-		unsealed: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "deputy_audit_seal_failures_total", Help: "Times that the head of the audit log could not be sealed; it is tried again each second.",
-		}),
-	}
+	m := new(metrics)
+	m.own = m.Counter("deputy_audit_own_records_total", "Records that the audit log wrote about itself, but for headers and checkpoints.")
+	m.refused = m.Counter("deputy_audit_refused_total", "Audit records that could not be written; what they spoke of was refused.")
+	m.dropped = m.Counter("deputy_audit_dropped_total", "Audit records that were dropped because the queue was full.")
+	m.writeSeconds = m.Histogram("deputy_audit_write_seconds", "Time of one write to the audit log.",
+		prometheus.ExponentialBuckets(0.00001, 4, 10)) // 10 µs to 2.6 s
+	m.batch = m.Histogram("deputy_audit_batch_records", "Audit records that were gathered for one turn of the writer.",
+		prometheus.ExponentialBuckets(1, 4, 8)) // 1 to 16,384
+	m.syncSeconds = m.Histogram("deputy_audit_sync_seconds", "Time of one sync of the audit log.",
+		prometheus.ExponentialBuckets(0.0001, 4, 9)) // 0.1 ms to 6.5 s
+	m.unsealed = m.Counter("deputy_audit_seal_failures_total", "Times that the head of the audit log could not be sealed; it is tried again each second.")
+	byKind := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "deputy_audit_records_total", Help: "Audit records that were written, by kind and decision.",
+	}, []string{"kind", "decision"})
+	m.Add(byKind)
 	for _, k := range Kinds() {
 		for _, d := range []Decision{Allowed, Denied} {
-			m.records = append(m.records, m.byKind.WithLabelValues(string(k), string(d)))
+			m.records = append(m.records, byKind.WithLabelValues(string(k), string(d)))
 		}
 	}
-	m.collectors = []prometheus.Collector{m.byKind, m.own, m.refused, m.dropped, m.writeSeconds, m.batch, m.syncSeconds, m.unsealed}
 	return m
 }
 
@@ -80,55 +62,26 @@ func (m *metrics) committed(a *arena, n int) {
 
 // register adds what is read from the log when it is asked for.
 func (m *metrics) register(l *Log, r prometheus.Registerer) error {
-	if r == nil {
-		return nil
-	}
-	gauge := func(name, help string, value func() float64) {
-		m.collectors = append(m.collectors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value))
-	}
-	gauge("deputy_audit_failing", "1 while the audit log can't be written.", func() float64 {
-		if l.Failing() != nil {
-			return 1
-		}
-		return 0
-	})
-	gauge("deputy_audit_queue_records", "Audit records that wait to be written.", func() float64 { return float64(l.queue.len()) })
-	gauge("deputy_audit_unsynced_seconds", "Age of the oldest audit record that a power cut could lose.", func() float64 {
+	m.Flag("deputy_audit_failing", "1 while the audit log can't be written.", func() bool { return l.Failing() != nil })
+	m.Gauge("deputy_audit_queue_records", "Audit records that wait to be written.", func() float64 { return float64(l.queue.len()) })
+	m.Gauge("deputy_audit_unsynced_seconds", "Age of the oldest audit record that a power cut could lose.", func() float64 {
 		return l.syncer.unsynced(time.Now()).Seconds()
 	})
-	gauge("deputy_audit_sequence", "Number of the newest audit record.", func() float64 {
+	m.Gauge("deputy_audit_sequence", "Number of the newest audit record.", func() float64 {
 		last, _ := l.catalog.last()
 		return float64(last)
 	})
-	gauge("deputy_audit_checkpoint_sequence", "Number of the newest audit record with a signature over it.", func() float64 {
+	m.Gauge("deputy_audit_checkpoint_sequence", "Number of the newest audit record with a signature over it.", func() float64 {
 		c, _ := l.checkpoints.latest()
 		return float64(c.Through)
 	})
-	gauge("deputy_audit_sealed_sequence", "Number of the record to which the head of the audit log is sealed.", func() float64 {
+	m.Gauge("deputy_audit_sealed_sequence", "Number of the record to which the head of the audit log is sealed.", func() float64 {
 		return float64(l.sealer.through())
 	})
-	gauge("deputy_audit_segments", "Files of the audit log.", func() float64 { return float64(len(l.catalog.all())) })
-	gauge("deputy_audit_bytes", "Size of the audit log.", func() float64 { return float64(bytesOf(l.catalog.all())) })
-	m.collectors = append(m.collectors, newSinkCollector(l))
-	for i, c := range m.collectors {
-		if err := r.Register(c); err != nil {
-			for _, c := range m.collectors[:i] {
-				r.Unregister(c)
-			}
-			return fmt.Errorf("registering the metrics of the audit log: %w", errors.Join(err))
-		}
-	}
-	m.registerer = r
-	return nil
-}
-
-func (m *metrics) unregister() {
-	if m.registerer == nil {
-		return
-	}
-	for _, c := range m.collectors {
-		m.registerer.Unregister(c)
-	}
+	m.Gauge("deputy_audit_segments", "Files of the audit log.", func() float64 { return float64(len(l.catalog.all())) })
+	m.Gauge("deputy_audit_bytes", "Size of the audit log.", func() float64 { return float64(bytesOf(l.catalog.all())) })
+	m.Add(newSinkCollector(l))
+	return m.Register(r)
 }
 
 // sinkCollector reads where the sinks stand.

@@ -66,7 +66,6 @@ func TestThreeNodesReplicateAndForward(t *testing.T) {
 	followed, ok := n3.Leader()
 	require.True(t, ok)
 	require.Equal(t, leader.ClusterAddr(), followed.ClusterAddr)
-	onLeader(t, nodes, func(l *testNode) error { return l.VerifyLeader(t.Context()) })
 	onLeader(t, nodes, func(l *testNode) error { return l.Barrier(t.Context()) })
 
 	// Leadership moves on request, and writes go on.

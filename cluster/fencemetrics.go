@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/deputy-id/deputy/internal/metricset"
+)
 
 // Values of the label "outcome" of fences.
 const (
@@ -10,33 +14,20 @@ const (
 )
 
 type fenceMetrics struct {
+	metricset.Set
 	fences  *prometheus.CounterVec
 	members *prometheus.CounterVec
 	took    prometheus.Histogram
 }
 
 func newFenceMetrics() *fenceMetrics {
-	m := &fenceMetrics{
-		fences: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "deputy_cluster_fences_total",
-			Help: "Fences that were raised at this node, by outcome.",
-		}, []string{"outcome"}),
-		members: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "deputy_cluster_fence_members_total",
-			Help: "Members in the reports of fences raised at this node, by state.",
-		}, []string{"state"}),
-		took: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name:    "deputy_cluster_fence_seconds",
-			Help:    "Time from raising a fence until every member had acknowledged it or could hold no older lease.",
-			Buckets: prometheus.ExponentialBuckets(0.001, 2, 17), // 1 ms to 66 s: a minute is the longest lease
-		}),
-	}
-	for _, outcome := range []string{fenceDone, fenceOpen, fenceRefused} {
-		m.fences.WithLabelValues(outcome)
-	}
-	for _, state := range []FenceState{FenceAcknowledged, FenceExpired, FenceWaiting} {
-		m.members.WithLabelValues(string(state))
-	}
+	m := new(fenceMetrics)
+	m.fences = m.Counters("deputy_cluster_fences_total", "Fences that were raised at this node, by outcome.",
+		"outcome", fenceDone, fenceOpen, fenceRefused)
+	m.members = m.Counters("deputy_cluster_fence_members_total", "Members in the reports of fences raised at this node, by state.",
+		"state", string(FenceAcknowledged), string(FenceExpired), string(FenceWaiting))
+	m.took = m.Histogram("deputy_cluster_fence_seconds", "Time from raising a fence until every member had acknowledged it or could hold no older lease.",
+		prometheus.ExponentialBuckets(0.001, 2, 17)) // 1 ms to 66 s: a minute is the longest lease
 	return m
 }
 
@@ -56,15 +47,7 @@ func (m *fenceMetrics) raised(r FenceReport, err error) {
 }
 
 // Describe and Collect let the owner register the fences with its other metrics.
-func (f *Fences) Describe(ch chan<- *prometheus.Desc) {
-	f.metrics.fences.Describe(ch)
-	f.metrics.members.Describe(ch)
-	f.metrics.took.Describe(ch)
-}
+func (f *Fences) Describe(ch chan<- *prometheus.Desc) { f.metrics.Describe(ch) }
 
 // Collect is part of prometheus.Collector.
-func (f *Fences) Collect(ch chan<- prometheus.Metric) {
-	f.metrics.fences.Collect(ch)
-	f.metrics.members.Collect(ch)
-	f.metrics.took.Collect(ch)
-}
+func (f *Fences) Collect(ch chan<- prometheus.Metric) { f.metrics.Collect(ch) }

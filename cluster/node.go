@@ -96,7 +96,7 @@ func New(o Options) (_ *Node, err error) {
 	n.port.rpc, n.port.join, n.port.admitRaft = n.server.serve, n.serveJoin, n.admitRaft
 	n.builtins()
 	n.self = Member{ID: o.NodeID, Key: o.Key.Public(), ClusterAddr: n.ClusterAddr(), GossipAddr: n.GossipAddr()}
-	return n, n.metrics.register(o.Registerer)
+	return n, n.metrics.Register(o.Registerer)
 }
 
 func (n *Node) openData() (err error) {
@@ -148,7 +148,7 @@ func (n *Node) release() {
 		n.gossip.unbind()
 	}
 	if n.metrics != nil {
-		n.metrics.unregister()
+		n.metrics.Unregister()
 	}
 	if n.stores != nil {
 		_ = n.stores.close()

@@ -126,7 +126,7 @@ func answered(future raft.Future, until <-chan struct{}) (given bool, err error)
 	}
 }
 
-// IsLeader reports whether this node believes to lead. Another node may lead already: see VerifyLeader.
+// IsLeader reports whether this node believes to lead. Another node may lead already.
 func (n *Node) IsLeader() bool {
 	r := n.raft.Load()
 	return r != nil && r.State() == raft.Leader
@@ -180,16 +180,6 @@ func (n *Node) Barrier(ctx context.Context) error {
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	return leaderError(wait(ctx, r.Barrier(max(time.Until(deadline), time.Nanosecond))))
-}
-
-// VerifyLeader returns nil if a quorum held this node for the leader after the call began. It is no proof that
-// this node's state machine has caught up.
-func (n *Node) VerifyLeader(ctx context.Context) error {
-	r, err := n.active()
-	if err != nil {
-		return err
-	}
-	return leaderError(wait(ctx, r.VerifyLeader()))
 }
 
 // leaderError translates errors of requests that leave nothing behind.

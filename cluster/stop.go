@@ -46,7 +46,7 @@ func (n *Node) stop(ctx context.Context) error {
 	}
 	n.port.conns.closeAll()
 	errs = append(errs, await(ctx, "requests", n.serving.Wait), await(ctx, "calls", n.client.end))
-	n.metrics.unregister()
+	n.metrics.Unregister()
 	if r != nil {
 		if err := await(ctx, "raft", func() { <-n.ended }); err != nil {
 			// A stalled disk, most likely. Closing the log under raft would wait for the same disk; the folder's

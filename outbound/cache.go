@@ -215,17 +215,6 @@ func (c *cache[V]) evict(now time.Time) bool {
 	return true
 }
 
-// retain drops all documents but those that keep wants.
-func (c *cache[V]) retain(keep func(key string) bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for key := range c.entries {
-		if !keep(key) {
-			delete(c.entries, key)
-		}
-	}
-}
-
 // each shows every document there is.
 func (c *cache[V]) each(show func(e *entry[V], now time.Time)) {
 	c.mu.Lock()

@@ -43,7 +43,7 @@ type KeySourceOptions[T any] struct {
 // to 5 minutes, while its last document is served for up to MaxStale.
 //
 // Documents come and go with their use: 256 are kept, those last used longest ago give way, and one that nobody asked
-// for during a day is dropped. Retain drops at once what is no longer configured.
+// for during a day is dropped.
 //
 // A KeySource is safe for concurrent use.
 type KeySource[T any] struct {
@@ -85,7 +85,7 @@ func NewKeySource[T any](o KeySourceOptions[T]) (*KeySource[T], error) {
 	k.keys = newCache(shared, func(ctx context.Context, url string) (Document[T], time.Duration, error) {
 		return fetchDocument(ctx, o.Client, url, o.Parse)
 	})
-	if err := k.metrics.register(o.Registerer); err != nil {
+	if err := k.metrics.Register(o.Registerer); err != nil {
 		return nil, err
 	}
 	return k, nil
@@ -98,7 +98,7 @@ func (k *KeySource[T]) Run(ctx context.Context) error {
 	both.Go(func() { k.providers.run(ctx) })
 	both.Go(func() { k.keys.run(ctx) })
 	both.Wait()
-	k.metrics.unregister()
+	k.metrics.Unregister()
 	return nil
 }
 
@@ -162,15 +162,6 @@ func (k *KeySource[T]) locate(ctx context.Context, s Source, deadline time.Time)
 		return "", err
 	}
 	return p.Value.jwksURI, nil
-}
-
-// Retain drops every document that belongs to no source which keep wants. It is called when the configuration has
-// changed, and calls keep for at most 512 sources, under a lock: keep must not call back.
-func (k *KeySource[T]) Retain(keep func(Source) bool) {
-	k.providers.retain(func(issuer string) bool { return keep(Source{Issuer: issuer}) })
-	named := make(map[string]bool)
-	k.providers.each(func(e *entry[provider], _ time.Time) { named[e.doc.Value.jwksURI] = true })
-	k.keys.retain(func(url string) bool { return named[url] || keep(Source{JWKSURI: url}) })
 }
 
 // SourceStatus is what an operator may want to know of one document.

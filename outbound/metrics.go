@@ -1,10 +1,9 @@
 package outbound
 
 import (
-	"fmt"
-	"sync"
-
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/deputy-id/deputy/internal/metricset"
 )
 
 const outcomeOK = "ok"
@@ -30,44 +29,9 @@ func kinds() []Kind {
 	}
 }
 
-// registration puts collectors into a registry, all or none, and takes them out again, so that another node of the same
-// process can take over the registry.
-type registration struct {
-	collectors []prometheus.Collector
-	once       sync.Once
-	registerer prometheus.Registerer // nil while not registered
-}
-
-func (r *registration) register(registerer prometheus.Registerer) error {
-	if registerer == nil {
-		return nil
-	}
-	for i, c := range r.collectors {
-		if err := registerer.Register(c); err != nil {
-			for _, registered := range r.collectors[:i] {
-				registerer.Unregister(registered)
-			}
-			return fmt.Errorf("registering the metrics of outbound requests: %w", err)
-		}
-	}
-	r.registerer = registerer
-	return nil
-}
-
-func (r *registration) unregister() {
-	r.once.Do(func() {
-		if r.registerer == nil {
-			return
-		}
-		for _, c := range r.collectors {
-			r.registerer.Unregister(c)
-		}
-	})
-}
-
 // keyMetrics are those of a KeySource.
 type keyMetrics struct {
-	registration
+	metricset.Set
 	fetches *prometheus.CounterVec
 }
 
@@ -84,11 +48,12 @@ func newKeyMetrics(tally func(document string) (map[string]int, float64)) *keyMe
 			m.fetches.WithLabelValues(document, string(kind))
 		}
 	}
-	m.collectors = []prometheus.Collector{m.fetches, &documentCollector{
+	m.Add(m.fetches)
+	m.Add(&documentCollector{
 		tally: tally,
 		count: prometheus.NewDesc("deputy_keysource_documents", "Documents kept, by whether they are fresh, served past their time, or not to be had.", []string{"document", "state"}, nil),
 		age:   prometheus.NewDesc("deputy_keysource_oldest_seconds", "Age of the oldest document that is served; past 86400 it is served no more.", []string{"document"}, nil),
-	}}
+	})
 	return m
 }
 

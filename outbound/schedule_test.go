@@ -328,32 +328,6 @@ func TestFetchesAtTheSameTimeAreBounded(t *testing.T) {
 	})
 }
 
-func TestRetainDropsWhatIsNoLongerConfigured(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		f := newFar()
-		f.serve(keysURL, "direct", "3600")
-		for _, issuer := range []string{"https://a.example", "https://b.example"} {
-			f.serve(wellKnown(issuer), `{"issuer":"`+issuer+`","jwks_uri":"`+issuer+`/keys"}`, "3600")
-			f.serve(issuer+"/keys", issuer, "3600")
-		}
-		k, _ := running(t, f)
-		a, b := Source{Issuer: "https://a.example"}, Source{Issuer: "https://b.example"}
-		requireText(t, "direct", k, keysSource())
-		requireText(t, a.Issuer, k, a)
-		requireText(t, b.Issuer, k, b)
-		require.Len(t, k.Status(), 5)
-		k.Retain(func(s Source) bool { return s == b })
-		var left []Source
-		for _, s := range k.Status() {
-			left = append(left, s.Source)
-		}
-		require.ElementsMatch(t, []Source{b, {JWKSURI: "https://b.example/keys"}}, left)
-		requireText(t, a.Issuer, k, a)
-		require.Equal(t, 2, f.count(wellKnown(a.Issuer)), "what was dropped is fetched anew")
-		require.Equal(t, 1, f.count(wellKnown(b.Issuer)))
-	})
-}
-
 func TestRunEndsWithItsContextAlsoInTheMiddleOfAFetch(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		f := newFar()

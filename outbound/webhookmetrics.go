@@ -1,6 +1,10 @@
 package outbound
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/deputy-id/deputy/internal/metricset"
+)
 
 // Values of the label "result" of deliveries.
 const (
@@ -13,29 +17,20 @@ const (
 
 // webhookMetrics are those of Webhooks.
 type webhookMetrics struct {
-	registration
+	metricset.Set
 	attempts, deliveries *prometheus.CounterVec
 }
 
 func newWebhookMetrics(queued func() float64) *webhookMetrics {
-	m := &webhookMetrics{
-		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "deputy_webhook_attempts_total", Help: "Attempts to deliver to webhooks, by what came of them.",
-		}, []string{"outcome"}),
-		deliveries: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "deputy_webhook_deliveries_total", Help: "Deliveries to webhooks that are done with, by how they ended.",
-		}, []string{"result"}),
-	}
-	m.attempts.WithLabelValues(outcomeOK)
+	m := new(webhookMetrics)
+	m.attempts = m.Counters("deputy_webhook_attempts_total", "Attempts to deliver to webhooks, by what came of them.",
+		"outcome", outcomeOK)
+	m.deliveries = m.Counters("deputy_webhook_deliveries_total", "Deliveries to webhooks that are done with, by how they ended.",
+		"result", resultDelivered, resultExpired, resultGone, resultDropped, resultRefused)
 	for _, kind := range kinds() {
 		m.attempts.WithLabelValues(string(kind))
 	}
-	for _, result := range []string{resultDelivered, resultExpired, resultGone, resultDropped, resultRefused} {
-		m.deliveries.WithLabelValues(result)
-	}
-	m.collectors = []prometheus.Collector{m.attempts, m.deliveries, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "deputy_webhook_queued", Help: "Deliveries to webhooks that wait or are under way.",
-	}, queued)}
+	m.Gauge("deputy_webhook_queued", "Deliveries to webhooks that wait or are under way.", queued)
 	return m
 }
 

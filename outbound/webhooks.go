@@ -112,7 +112,7 @@ func NewWebhooks(o WebhooksOptions) (*Webhooks, error) {
 		defer w.mu.Unlock()
 		return float64(w.queued)
 	})
-	if err := w.metrics.register(o.Registerer); err != nil {
+	if err := w.metrics.Register(o.Registerer); err != nil {
 		return nil, err
 	}
 	return w, nil
@@ -227,7 +227,7 @@ func (w *Webhooks) Run(ctx context.Context) error {
 	if lost > 0 {
 		w.logger.Warn("stopped with deliveries of webhooks unsent", "lost", lost)
 	}
-	w.metrics.unregister()
+	w.metrics.Unregister()
 	return nil
 }
 

@@ -45,7 +45,7 @@ func TestPlantedViolationIsCaught(t *testing.T) {
 		says       []string
 	}{
 		"upward arrow":                     {"revocation/x.go", `import _ "` + own + `fsm"`, []string{"revocation/x.go:2 imports " + own + "fsm", "revocation may import identity of this project", "reason:"}},
-		"domain in the cluster":            {"cluster/x.go", `import _ "` + own + `identity"`, []string{"cluster may import internal/privatefile of this project"}},
+		"domain in the cluster":            {"cluster/x.go", `import _ "` + own + `identity"`, []string{"cluster may import internal/privatefile, internal/metricset of this project"}},
 		"mint in a replayed log":           {"fsm/x.go", `import _ "` + own + `tokens"`, []string{"no side effect"}},
 		"server from a handler":            {"api/x.go", `import _ "` + own + `server"`, []string{"close the circle"}},
 		"wire is a layer of its own":       {"api/wire/x.go", `import _ "` + own + `api"`, []string{"api/wire may import identity"}},

@@ -57,8 +57,13 @@ var layers = []layer{
 		reason:    "whoever forges must not lean on the code that has to notice",
 	},
 	{
-		dir:    "outbound",
-		reason: "speaking safely to an address that somebody configured knows nothing of what is said; were it to know keys or events, each would soon have a client of its own that forgets one of the checks",
+		dir:    "internal/metricset",
+		reason: "a group of metrics does not depend on what it measures",
+	},
+	{
+		dir:       "outbound",
+		mayImport: []string{"internal/metricset"},
+		reason:    "speaking safely to an address that somebody configured knows nothing of what is said; were it to know keys or events, each would soon have a client of its own that forgets one of the checks",
 	},
 	{
 		dir:       "sessions",
@@ -77,7 +82,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "audit",
-		mayImport: []string{"identity", "internal/privatefile"},
+		mayImport: []string{"identity", "internal/privatefile", "internal/metricset"},
 		reason:    "whoever decides hands over what it decided; were the log to know handlers, tokens or the cluster, what it holds could not be judged without them",
 	},
 	{
@@ -92,7 +97,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "cluster",
-		mayImport: []string{"internal/privatefile"},
+		mayImport: []string{"internal/privatefile", "internal/metricset"},
 		reason:    "consensus, membership and transport carry bytes and indexes; were they to know the domain, every change of the domain would be a change of the protocol",
 	},
 	{
