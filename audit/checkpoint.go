@@ -170,7 +170,7 @@ func readHeader(line []byte, f *frame) (header, error) {
 		return h, fmt.Errorf("the segment has format %d, this program knows %d: a newer version has written it, use that one", h.Format, segmentFormat)
 	}
 	if !validLogID(h.Log) {
-		return h, errors.New("the segment doesn't say which log it is of")
+		return h, errors.New("the segment does not name its log")
 	}
 	return h, nil
 }

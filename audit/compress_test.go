@@ -166,7 +166,7 @@ func TestRetentionCountsCompressedBytes(t *testing.T) {
 	closeLog(t, awaitCompressed(t, openLog(t, o)))
 	o.RetainBytes = 2 * o.SegmentBytes // less than the plain lines
 	l := openLog(t, o)
-	n, err := l.house.outdated(l.catalog.all())
+	n, err := l.retention.outdated(l.catalog.all())
 	require.NoError(t, err)
 	require.Zero(t, n)
 	require.FileExists(t, path+compressedSuffix)

@@ -173,7 +173,7 @@ func (e *encoder) bounded(member, s string, most int) {
 	if len(s) > most {
 		s, e.cut = cutText(s, most), true
 	}
-	// Handlers never put a secret into a record, but it also has what strangers send, and a log that can't be changed must
+	// Handlers never put a secret into a record, but it also has what anonymous callers send, and a log that can't be changed must
 	// not keep a secret that was pasted into the wrong field.
 	if len(s) >= shortestSecret {
 		if clean, found := identity.Redact(s); found {

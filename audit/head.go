@@ -78,7 +78,7 @@ func parseHead(text []byte) (*sealedHead, error) {
 	case json.Unmarshal(text, h) != nil, !bytes.Equal(text, h.appendFile(nil)):
 		return nil, errors.New("it isn't written as heads are")
 	case identity.ValidName(h.Node) != nil || !validLogID(h.Log):
-		return nil, errors.New("it doesn't say of which log it is")
+		return nil, errors.New("it does not name its log")
 	case len(h.Signature) != ed25519.SignatureSize:
 		return nil, fmt.Errorf("its signature has %d bytes", len(h.Signature))
 	}

@@ -34,8 +34,8 @@ type Log struct {
 	checkpoints *publisher
 	peers       *peers
 	indexes     *indexes
-	house       *house
-	sinks       []*courier
+	retention   *retention
+	sinks       []*sinkWorker
 	metrics     *metrics
 	failing     atomic.Pointer[error]
 
@@ -107,13 +107,13 @@ func (l *Log) start() (err error) {
 	if err := l.indexes.sweep(); err != nil {
 		l.logger.Warn("removing indexes of audit segments that are gone", "error", err)
 	}
-	l.house = newHouse(l)
+	l.retention = newRetention(l)
 	l.checkpoints = newPublisher(l.options.OnCheckpoint)
 	if err := l.begin(r); err != nil {
 		return errors.Join(err, l.peers.close())
 	}
 	for i := range l.options.Sinks {
-		c, err := newCourier(l, l.options.Sinks[i])
+		c, err := newSinkWorker(l, l.options.Sinks[i])
 		if err != nil {
 			return errors.Join(err, l.writer.file.Close(), l.peers.close())
 		}
@@ -137,7 +137,7 @@ func (l *Log) run() {
 	l.group.Go(func() { l.syncer.run(background) })
 	l.group.Go(func() { l.sealer.run(background) })
 	l.group.Go(func() { l.checkpoints.run(background) })
-	l.group.Go(func() { l.house.run(background) })
+	l.group.Go(func() { l.retention.run(background) })
 	l.group.Go(func() { l.indexes.run(background) })
 	for _, c := range l.sinks {
 		var while context.Context
@@ -207,7 +207,7 @@ func (l *Log) begin(r *recovered) error {
 		w.own(appendRecoveredBody(nil, w.now(), r.torn, r.cut.torn, r.cut.tornSum))
 	}
 	if err == nil && r.headLost {
-		l.logger.Error("the audit log goes on without its sealed head, as the file head.lost says that it is to", "after", w.written.sequence)
+		l.logger.Error("the audit log goes on without its sealed head, because the file head.lost exists", "after", w.written.sequence)
 		w.own(appendHeadLostBody(nil, w.now(), r.lost))
 	}
 	if err == nil {

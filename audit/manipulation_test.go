@@ -95,7 +95,7 @@ func closedEvidence(t testing.TB, pruned bool) *evidence {
 	l := openLog(t, o)
 	appendAll(t, l, 0, records)
 	if pruned {
-		require.NoError(t, l.house.clean(t.Context()))
+		require.NoError(t, l.retention.clean(t.Context()))
 	}
 	appendAll(t, l, records, records+2)
 	l.indexes.fill(t.Context(), 99)

@@ -23,12 +23,12 @@ type metrics struct {
 
 func newMetrics() *metrics {
 	m := new(metrics)
-	m.own = m.Counter("deputy_audit_own_records_total", "Records that the audit log wrote about itself, but for headers and checkpoints.")
-	m.refused = m.Counter("deputy_audit_refused_total", "Audit records that could not be written; what they spoke of was refused.")
+	m.own = m.Counter("deputy_audit_own_records_total", "Records that the audit log wrote about itself, except for headers and checkpoints.")
+	m.refused = m.Counter("deputy_audit_refused_total", "Audit records that could not be written; their requests were refused.")
 	m.dropped = m.Counter("deputy_audit_dropped_total", "Audit records that were dropped because the queue was full.")
 	m.writeSeconds = m.Histogram("deputy_audit_write_seconds", "Time of one write to the audit log.",
 		prometheus.ExponentialBuckets(0.00001, 4, 10)) // 10 µs to 2.6 s
-	m.batch = m.Histogram("deputy_audit_batch_records", "Audit records that were gathered for one turn of the writer.",
+	m.batch = m.Histogram("deputy_audit_batch_records", "Audit records that were written in one batch.",
 		prometheus.ExponentialBuckets(1, 4, 8)) // 1 to 16,384
 	m.syncSeconds = m.Histogram("deputy_audit_sync_seconds", "Time of one sync of the audit log.",
 		prometheus.ExponentialBuckets(0.0001, 4, 9)) // 0.1 ms to 6.5 s

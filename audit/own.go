@@ -58,8 +58,8 @@ type headLoss struct {
 	Through uint64 `json:"through"`
 }
 
-// retention is what a record of kind retention says.
-type retention struct {
+// retentionRecord is what a record of kind retention says.
+type retentionRecord struct {
 	Through uint64 `json:"through"` // the last record that is removed
 	Bytes   int64  `json:"bytes"`
 	Sinks   []loss `json:"sinks"`
@@ -72,7 +72,7 @@ type loss struct {
 	Unconfirmed uint64 `json:"unconfirmed"`
 }
 
-func appendRetentionBody(dst []byte, at identity.Instant, r *retention) []byte {
+func appendRetentionBody(dst []byte, at identity.Instant, r *retentionRecord) []byte {
 	e := encoder{b: dst}
 	e.head(at, KindRetention)
 	e.number(`,"through":`, r.Through)

@@ -154,7 +154,7 @@ func (p *peers) keep(c Checkpoint) error {
 		return err
 	}
 	if kept == nil {
-		if err := p.roomForLog(c.Node); err != nil {
+		if err := p.reserveLog(c.Node); err != nil {
 			return err
 		}
 	}
@@ -187,7 +187,7 @@ func contradicts(kept []Checkpoint, c *Checkpoint) error {
 	return nil
 }
 
-func (p *peers) roomForLog(node string) error {
+func (p *peers) reserveLog(node string) error {
 	of := 0
 	for name := range p.logs {
 		if name.node == node {

@@ -166,7 +166,7 @@ func TestTruncatedTailShowsAtThePeers(t *testing.T) {
 	closeLog(t, l)
 	problems = verify(held)
 	require.Len(t, problems, 1)
-	require.Contains(t, problems[0].String(), "of which nothing is left here")
+	require.Contains(t, problems[0].String(), "nothing is left of it here")
 }
 
 func TestCheckpointsNeverGoBackInTime(t *testing.T) {

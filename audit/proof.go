@@ -130,7 +130,7 @@ func prove(lines io.Reader, sequence uint64) (*Proof, error) {
 			return nil, fmt.Errorf("%w: checkpoint %d: %w", ErrCorrupt, f.sequence, err)
 		}
 		if p.Checkpoint.First+uint64(len(leaves)) != p.Checkpoint.Through+1 || rootOf(leaves) != p.Checkpoint.Root {
-			return nil, fmt.Errorf("%w: checkpoint %d has signed other records than stand before it; verify the log", ErrCorrupt, f.sequence)
+			return nil, fmt.Errorf("%w: checkpoint %d has signed other records than those before it; verify the log", ErrCorrupt, f.sequence)
 		}
 		p.Path = inclusionPath(int(sequence-p.Checkpoint.First), leaves)
 		return p, nil

@@ -6,7 +6,7 @@ import (
 )
 
 // publisher hands the newest checkpoint on. Those that come while a call is under way are skipped but for the last:
-// it vouches for all before it.
+// it covers all before it.
 type publisher struct {
 	call func(Checkpoint)
 	kick chan struct{}

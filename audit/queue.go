@@ -109,7 +109,7 @@ func classOf(r *Record) class {
 }
 
 type waiter struct {
-	done  chan result // has room for one
+	done  chan result // buffered for one
 	timer *time.Timer
 }
 
@@ -167,7 +167,7 @@ func (a *arena) answer(from, to int, err error) {
 		if err == nil {
 			r.sequence = a.sequences[i]
 		}
-		a.waiters[i].done <- r // has room: it is answered once
+		a.waiters[i].done <- r // buffered: it is answered once
 		a.waiters[i] = nil
 	}
 }

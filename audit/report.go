@@ -27,7 +27,7 @@ const (
 	FlawChanged     Flaw = "changed"       // the content doesn't give its hash
 	FlawMissing     Flaw = "missing"       // records are missing before this one
 	FlawReordered   Flaw = "reordered"     // it stands in the wrong place
-	FlawRepeated    Flaw = "repeated"      // it stands there twice
+	FlawRepeated    Flaw = "repeated"      // it appears twice
 	FlawReplaced    Flaw = "replaced"      // it doesn't continue the record before it, though its number does
 	FlawHeader      Flaw = "header"        // a segment's first record isn't what it must be
 	FlawSignature   Flaw = "bad-signature" // a checkpoint isn't the node's, or speaks of other records

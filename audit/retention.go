@@ -10,26 +10,26 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// houseEvery is how often the house looks for segments to remove. It also looks when a segment is finished.
-const houseEvery = time.Minute
+// retentionEvery is how often retention looks for segments to remove. It also looks when a segment is finished.
+const retentionEvery = time.Minute
 
-// house compresses finished segments and removes them after their time.
-type house struct {
+// retention compresses finished segments and removes them after their time.
+type retention struct {
 	log  *Log
 	kick chan struct{}
 }
 
-func newHouse(l *Log) *house { return &house{log: l, kick: make(chan struct{}, 1)} }
+func newRetention(l *Log) *retention { return &retention{log: l, kick: make(chan struct{}, 1)} }
 
-func (h *house) nudge() {
+func (h *retention) nudge() {
 	select {
 	case h.kick <- struct{}{}:
 	default:
 	}
 }
 
-func (h *house) run(ctx context.Context) {
-	ticker := time.NewTicker(houseEvery)
+func (h *retention) run(ctx context.Context) {
+	ticker := time.NewTicker(retentionEvery)
 	defer ticker.Stop()
 	for {
 		if err := h.clean(ctx); err != nil && ctx.Err() == nil {
@@ -49,13 +49,13 @@ func (h *house) run(ctx context.Context) {
 
 // clean removes the segments whose time has come. The record that says so is written and synced first: a log that
 // begins later than its last record of this kind says has been cut at the front by somebody else.
-func (h *house) clean(ctx context.Context) error {
+func (h *retention) clean(ctx context.Context) error {
 	segments := h.log.catalog.all()
 	n, err := h.outdated(segments)
 	if n == 0 || err != nil {
 		return err
 	}
-	r := retention{Through: segments[n-1].last, Bytes: bytesOf(segments[:n])}
+	r := retentionRecord{Through: segments[n-1].last, Bytes: bytesOf(segments[:n])}
 	for _, c := range h.log.sinks {
 		if at := c.confirmed.Load(); at < r.Through {
 			r.Sinks = append(r.Sinks, loss{Sink: c.Name, From: at + 1, Unconfirmed: r.Through - at})
@@ -83,7 +83,7 @@ func (h *house) clean(ctx context.Context) error {
 }
 
 // outdated counts the segments at the front that are to go.
-func (h *house) outdated(segments []segment) (n int, err error) {
+func (h *retention) outdated(segments []segment) (n int, err error) {
 	o := &h.log.options
 	total := bytesOf(segments)
 	oldest := identity.InstantOf(o.Now().Add(-o.RetainAge))
@@ -109,7 +109,7 @@ func (h *house) outdated(segments []segment) (n int, err error) {
 }
 
 // unread is the first record that a sink has not got yet.
-func (h *house) unread() uint64 {
+func (h *retention) unread() uint64 {
 	first, _ := h.log.catalog.last()
 	first++
 	for _, c := range h.log.sinks {
@@ -119,7 +119,7 @@ func (h *house) unread() uint64 {
 }
 
 // endOf is when the segment before this one was finished: when this one was begun.
-func (h *house) endOf(next segment) (identity.Instant, error) {
+func (h *retention) endOf(next segment) (identity.Instant, error) {
 	f, err := openSegmentPath(h.log.catalog.path(next.first))
 	if err != nil {
 		return 0, err

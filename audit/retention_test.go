@@ -64,12 +64,12 @@ func TestSegmentsGoAfterTheirTime(t *testing.T) {
 	o.Now = clock.now
 	l := openLog(t, o)
 	appendAll(t, l, 0, 100)
-	require.NoError(t, l.house.clean(t.Context()))
+	require.NoError(t, l.retention.clean(t.Context()))
 	require.EqualValues(t, 1, l.catalog.all()[0].first, "all are young")
 	clock.set(now.Add(50 * time.Minute))
 	appendAll(t, l, 100, 120)
 	clock.set(now.Add(70 * time.Minute))
-	require.NoError(t, l.house.clean(t.Context()))
+	require.NoError(t, l.retention.clean(t.Context()))
 	left := l.catalog.all()
 	require.Greater(t, left[0].first, uint64(1))
 	require.Greater(t, len(left), 1, "those that were written to 20 minutes ago stay")
@@ -88,14 +88,14 @@ func TestSegmentsWaitForTheSlowestSinkUpToTheHardBound(t *testing.T) {
 		appendAll(t, l, 0, 80)
 		time.Sleep(time.Second)
 		require.Greater(t, bytesOf(l.catalog.all()), o.RetainBytes)
-		require.NoError(t, l.house.clean(t.Context()))
+		require.NoError(t, l.retention.clean(t.Context()))
 		require.EqualValues(t, 1, l.catalog.all()[0].first, "the sink has not read it")
 
 		for i := 80; i < 400; i += 10 {
 			appendAll(t, l, i, i+10)
 			time.Sleep(time.Second) // the live sink keeps up
 		}
-		require.NoError(t, l.house.clean(t.Context()))
+		require.NoError(t, l.retention.clean(t.Context()))
 		require.LessOrEqual(t, bytesOf(l.catalog.all()), o.HardBytes+o.SegmentBytes)
 		first := l.catalog.all()[0].first
 		require.Greater(t, first, uint64(1))
@@ -112,7 +112,7 @@ func TestSegmentsWaitForTheSlowestSinkUpToTheHardBound(t *testing.T) {
 			if e.Kind != KindRetention {
 				continue
 			}
-			var r retention
+			var r retentionRecord
 			require.NoError(t, unmarshalLine(e.Line, &r))
 			for _, loss := range r.Sinks {
 				require.Equal(t, "dead", loss.Sink)

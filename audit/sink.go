@@ -67,8 +67,8 @@ func (o SinkOptions) setDefaults() SinkOptions {
 	return o
 }
 
-// courier brings the records of a log to one sink.
-type courier struct {
+// sinkWorker brings the records of a log to one sink.
+type sinkWorker struct {
 	SinkOptions
 	log    *Log
 	reader *reader
@@ -93,8 +93,8 @@ type courier struct {
 	unsaving bool // the cursor can't be kept
 }
 
-func newCourier(l *Log, o SinkOptions) (*courier, error) {
-	c := &courier{
+func newSinkWorker(l *Log, o SinkOptions) (*sinkWorker, error) {
+	c := &sinkWorker{
 		SinkOptions: o.setDefaults(), log: l, ended: make(chan struct{}), hurry: make(chan struct{}),
 		path: filepath.Join(l.options.Dir, sinksFolder, o.Name+".json"),
 	}
@@ -106,9 +106,9 @@ func newCourier(l *Log, o SinkOptions) (*courier, error) {
 			at.Confirmed = last
 		}
 	case err != nil:
-		return nil, fmt.Errorf("reading where sink %s stands: %w", o.Name, err)
+		return nil, fmt.Errorf("reading the position of sink %s: %w", o.Name, err)
 	case at.Log != l.id:
-		l.logger.Warn("a sink begins anew: where it stood was in another audit log", "sink", o.Name, "file", c.path)
+		l.logger.Warn("a sink starts over: its position belongs to another audit log", "sink", o.Name, "file", c.path)
 		at.Confirmed = 0
 	case at.Confirmed > l.resumedAt:
 		// A power cut took records that had been delivered. Others have their numbers now.
@@ -121,7 +121,7 @@ func newCourier(l *Log, o SinkOptions) (*courier, error) {
 	return c, c.save(true)
 }
 
-func (c *courier) run(ctx context.Context) {
+func (c *sinkWorker) run(ctx context.Context) {
 	defer close(c.ended)
 	defer c.reader.close()
 	for pause := firstPause; ; {
@@ -146,7 +146,7 @@ func (c *courier) run(ctx context.Context) {
 
 // gather fills the batch, unless there is one that could not be delivered. It returns false once there is nothing
 // more to come, or no more time.
-func (c *courier) gather(ctx context.Context) bool {
+func (c *sinkWorker) gather(ctx context.Context) bool {
 	if len(c.batch) > 0 {
 		return ctx.Err() == nil
 	}
@@ -180,7 +180,7 @@ func (c *courier) gather(ctx context.Context) bool {
 }
 
 // wait returns true when there is more to read, and false when the batch is to go, or ctx has ended.
-func (c *courier) wait(ctx context.Context, more <-chan struct{}, linger *<-chan time.Time) bool {
+func (c *sinkWorker) wait(ctx context.Context, more <-chan struct{}, linger *<-chan time.Time) bool {
 	if len(c.batch) > 0 && *linger == nil {
 		*linger = time.After(c.Linger)
 	}
@@ -208,7 +208,7 @@ func (c *courier) wait(ctx context.Context, more <-chan struct{}, linger *<-chan
 	}
 }
 
-func (c *courier) take(line []byte, f *frame) {
+func (c *sinkWorker) take(line []byte, f *frame) {
 	start := len(c.text)
 	c.text = append(c.text, line...)
 	// Growing the text may move it: lines before keep the old memory, which holds the same.
@@ -223,7 +223,7 @@ func (c *courier) take(line []byte, f *frame) {
 	c.batch = append(c.batch, l)
 }
 
-func (c *courier) deliver(ctx context.Context) error {
+func (c *sinkWorker) deliver(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
 	defer cancel()
 	if err := c.Sink.Deliver(ctx, c.batch); err != nil {
@@ -235,7 +235,7 @@ func (c *courier) deliver(ctx context.Context) error {
 }
 
 // confirm moves the cursor. It never goes back.
-func (c *courier) confirm() {
+func (c *sinkWorker) confirm() {
 	if confirmed := c.Sink.Confirmed(); confirmed > c.confirmed.Load() {
 		c.confirmed.Store(confirmed)
 	}
@@ -247,7 +247,7 @@ func (c *courier) confirm() {
 }
 
 // goBack has what isn't confirmed read again, if that is more than the batch at hand.
-func (c *courier) goBack() {
+func (c *sinkWorker) goBack() {
 	c.confirm()
 	confirmed := c.confirmed.Load()
 	if confirmed+1 < c.batch[0].Sequence {
@@ -263,12 +263,12 @@ func (c *courier) goBack() {
 }
 
 // lose counts records that were removed before they were read. Retention has recorded it.
-func (c *courier) lose(from, to uint64) {
+func (c *sinkWorker) lose(from, to uint64) {
 	c.lost.Add(to - from)
 	c.log.logger.Error("records were removed before a sink got them", "sink", c.Name, "from", from, "lost", to-from)
 }
 
-func (c *courier) report(err error) {
+func (c *sinkWorker) report(err error) {
 	c.mu.Lock()
 	before := c.trouble
 	c.trouble = err
@@ -285,7 +285,7 @@ func (c *courier) report(err error) {
 }
 
 // sleep waits, give or take a fifth, so that many nodes don't come back at once.
-func (c *courier) sleep(ctx context.Context, pause time.Duration) bool {
+func (c *sinkWorker) sleep(ctx context.Context, pause time.Duration) bool {
 	timer := time.NewTimer(pause - pause/5 + rand.N(2*pause/5))
 	defer timer.Stop()
 	select {
@@ -299,7 +299,7 @@ func (c *courier) sleep(ctx context.Context, pause time.Duration) bool {
 }
 
 // end closes the sink and keeps how far it got.
-func (c *courier) end() {
+func (c *sinkWorker) end() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	err := c.Sink.Close(ctx)
@@ -313,7 +313,7 @@ func (c *courier) end() {
 
 // finish waits until the sink has delivered what is left, or ctx has ended. A sink that is stuck in a call that can't be
 // ended is left behind.
-func (c *courier) finish(ctx context.Context) error {
+func (c *sinkWorker) finish(ctx context.Context) error {
 	select {
 	case <-c.ended:
 	case <-ctx.Done():

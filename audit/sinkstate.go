@@ -16,7 +16,7 @@ type cursor struct {
 	Confirmed uint64 `json:"confirmed"`
 }
 
-func (c *courier) load() (at cursor, err error) {
+func (c *sinkWorker) load() (at cursor, err error) {
 	text, err := os.ReadFile(c.path)
 	if err != nil {
 		return at, err
@@ -28,7 +28,7 @@ func (c *courier) load() (at cursor, err error) {
 }
 
 // save keeps how far the sink has got, at most once a second unless it must be.
-func (c *courier) save(now bool) error {
+func (c *sinkWorker) save(now bool) error {
 	confirmed := c.confirmed.Load()
 	if !now && (confirmed == c.saved || time.Since(c.savedAt) < cursorEvery) {
 		return nil
@@ -38,7 +38,7 @@ func (c *courier) save(now bool) error {
 		err = privatefile.Replace(c.path, append(text, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("keeping where sink %s stands: %w", c.Name, err)
+		return fmt.Errorf("storing the position of sink %s: %w", c.Name, err)
 	}
 	c.saved, c.savedAt = confirmed, time.Now()
 	return nil
@@ -64,7 +64,7 @@ func (l *Log) Sinks() []SinkStatus {
 	return all
 }
 
-func (c *courier) status() SinkStatus {
+func (c *sinkWorker) status() SinkStatus {
 	last, _ := c.log.catalog.last()
 	s := SinkStatus{Name: c.Name, Confirmed: c.confirmed.Load(), Lost: c.lost.Load(), Failures: c.failures.Load()}
 	if delivered := c.delivered.Load(); delivered < last {

@@ -187,7 +187,7 @@ func (s *syncer) repair() error {
 		return fmt.Errorf("reading back what a failed sync left: %w", err)
 	}
 	if err := continues(again, from, to); err != nil {
-		return fmt.Errorf("%w: after a failed sync the disk gives back other records than were written (%w); see what the kernel's log says of the disk, and start the node again once it is good", ErrCorrupt, err)
+		return fmt.Errorf("%w: after a failed sync the disk gives back other records than were written (%w); check the kernel's log for disk errors, and start the node again once it is good", ErrCorrupt, err)
 	}
 	if _, err := s.file.WriteAt(again, from.size); err != nil {
 		return fmt.Errorf("writing again what a failed sync left: %w", err)

@@ -22,7 +22,7 @@ func Verify(ctx context.Context, dir string, o VerifyOptions) (*Report, error) {
 	if !info.IsDir() {
 		return verifyFile(ctx, dir, o)
 	}
-	return patiently(func() (*Report, error) { return verify(ctx, os.DirFS(dir), o) })
+	return retryVerify(func() (*Report, error) { return verify(ctx, os.DirFS(dir), o) })
 }
 
 func verify(ctx context.Context, folder fs.FS, o VerifyOptions) (*Report, error) {
@@ -49,7 +49,7 @@ func verify(ctx context.Context, folder fs.FS, o VerifyOptions) (*Report, error)
 		}
 		firsts = slices.DeleteFunc(firsts, func(first uint64) bool { _, ok := v.sizes[first]; return !ok })
 	}
-	v.summon(o.Checkpoints)
+	v.addWitnesses(o.Checkpoints)
 	for i, first := range firsts {
 		if err := v.segment(ctx, segmentName(first), first, i == len(firsts)-1); err != nil {
 			return nil, fmt.Errorf("verifying the audit log: %s: %w", segmentName(first), err)
@@ -208,7 +208,7 @@ func (v *verifier) record(line []byte, segment uint64, ahead *bufio.Reader) {
 		return
 	}
 	if v.line > 1 && Kind(f.kind) == KindSegment {
-		v.bad(FlawHeader, "the first record of a segment stands in the middle of one")
+		v.bad(FlawHeader, "the first record of a segment is in the middle of one")
 		return
 	}
 	if string(f.node) != `"`+v.report.Node+`"` {
@@ -221,7 +221,7 @@ func (v *verifier) record(line []byte, segment uint64, ahead *bufio.Reader) {
 			return
 		}
 	case KindRetention:
-		var r retention
+		var r retentionRecord
 		if err := unmarshalLine(line, &r); err != nil {
 			v.bad(FlawMalformed, "%v", err)
 			return
@@ -247,11 +247,11 @@ func (v *verifier) misplaced(f *frame, ahead *bufio.Reader) {
 	expected := v.chain.sequence + 1
 	switch {
 	case f.sequence < expected && v.report.Records > 0 && f.hash == v.chain.head:
-		v.bad(FlawRepeated, "record %d stands there twice", f.sequence)
+		v.bad(FlawRepeated, "record %d appears twice", f.sequence)
 	case f.sequence < expected:
-		v.bad(FlawReordered, "record %d stands where %d should", f.sequence, expected)
+		v.bad(FlawReordered, "record %d is in the place of %d", f.sequence, expected)
 	case nextIs(ahead, expected):
-		v.bad(FlawReordered, "record %d stands before it", f.sequence)
+		v.bad(FlawReordered, "record %d comes before it", f.sequence)
 	default:
 		v.bad(FlawMissing, "records %d to %d are missing", expected, f.sequence-1)
 	}
@@ -306,7 +306,7 @@ func (v *verifier) checkpoint(line []byte, f *frame) bool {
 	case c.Node != v.report.Node || c.Log != v.report.Log:
 		v.bad(FlawSignature, "it is a checkpoint of log %s of node %s", c.Log, c.Node)
 	case size == 0 || c.First != c.Through-size+1 || c.Root != v.chain.tree.root():
-		v.bad(FlawSignature, "the checkpoint has signed other records than stand before it")
+		v.bad(FlawSignature, "the checkpoint has signed other records than those before it")
 	default:
 		key, known := v.options.Keys[c.Node]
 		if err := c.Verify(key); known && err != nil {
@@ -316,8 +316,8 @@ func (v *verifier) checkpoint(line []byte, f *frame) bool {
 	return !v.broken
 }
 
-// summon sorts out the checkpoints that can bear witness.
-func (v *verifier) summon(all []Checkpoint) {
+// addWitnesses sorts out the checkpoints that can bear witness.
+func (v *verifier) addWitnesses(all []Checkpoint) {
 	v.witnesses = map[uint64][]Checkpoint{}
 	for _, c := range all {
 		if err := c.Verify(v.options.Keys[c.Node]); err != nil {
@@ -382,7 +382,7 @@ func (v *verifier) missingEnd() {
 	case furthest.Log != v.report.Log:
 		v.problem(Problem{
 			Sequence: furthest.Through, Flaw: FlawTruncated,
-			Detail: fmt.Sprintf("a checkpoint of %s speaks of log %s, of which nothing is left here", furthest.Time, furthest.Log),
+			Detail: fmt.Sprintf("a checkpoint of %s names log %s, but nothing is left of it here", furthest.Time, furthest.Log),
 		})
 	default:
 		v.problem(Problem{

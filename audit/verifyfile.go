@@ -18,7 +18,7 @@ func verifyFile(ctx context.Context, path string, o VerifyOptions) (*Report, err
 		return nil, fmt.Errorf("%s is not named like an audit segment; pass the audit folder, or a segment under its original name", path)
 	}
 	v := &verifier{folder: os.DirFS(filepath.Dir(path)), options: o, reader: bufio.NewReaderSize(nil, 2*MaxLine)}
-	v.summon(o.Checkpoints)
+	v.addWitnesses(o.Checkpoints)
 	if err := v.segment(ctx, name, first, !finished); err != nil {
 		return nil, fmt.Errorf("verifying %s: %w", path, err)
 	}

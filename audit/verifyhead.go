@@ -40,17 +40,17 @@ func (v *verifier) fitsHead(sequence uint64, hash *Hash) bool {
 
 // headGivenUp reports that the node went on without a head, which a record of kind recovered may say.
 func (v *verifier) headGivenUp(line []byte) bool {
-	var said headLoss
-	if err := unmarshalLine(line, &said); err != nil {
+	var lost headLoss
+	if err := unmarshalLine(line, &lost); err != nil {
 		v.bad(FlawMalformed, "%v", err)
 		return false
 	}
-	if said.Head == "" {
+	if lost.Head == "" {
 		return true
 	}
 	detail := "the log went on here without its sealed head: records may be missing before this one"
-	if said.Through > 0 {
-		detail += fmt.Sprintf("; the head that was given up was of record %d of log %s", said.Through, said.Log)
+	if lost.Through > 0 {
+		detail += fmt.Sprintf("; the head that was given up was of record %d of log %s", lost.Through, lost.Log)
 	}
 	v.problem(Problem{File: v.file, Line: v.line, Sequence: v.chain.sequence + 1, Flaw: FlawHead, Detail: detail})
 	return true
@@ -66,7 +66,7 @@ func (v *verifier) finishHead(empty bool) {
 		v.problem(p)
 	}
 	if _, err := fs.Stat(v.folder, headLost); err == nil {
-		v.problem(Problem{File: headLost, Flaw: FlawHead, Detail: "somebody wants the log to go on without its sealed head; the next start of the node records that"})
+		v.problem(Problem{File: headLost, Flaw: FlawHead, Detail: "this file lets the log go on without its sealed head; the next start of the node records that"})
 	}
 	h, last := v.head, v.report.Last
 	switch live := v.written.sequence > 0 && (!v.broken || v.torn); {

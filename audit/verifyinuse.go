@@ -11,9 +11,9 @@ import (
 
 // A log may be verified while its node writes to it, begins segments and removes them.
 
-// patiently repeats what a running node may have got in the way of: it removes old segments, a line that is being
+// retryVerify repeats what a running node may have got in the way of: it removes old segments, a line that is being
 // written has no end yet, and a log that was closed when its head was read may have been opened since.
-func patiently(verify func() (*Report, error)) (r *Report, err error) {
+func retryVerify(verify func() (*Report, error)) (r *Report, err error) {
 	const (
 		mostMissed = 10 // times that a segment is gone which was there a moment ago: often at the first
 		mostRead   = 3  // times that all is read
@@ -40,7 +40,7 @@ func (p *Problem) passing() bool {
 // Verify does so for this log, up to its last record, and with the checkpoints given.
 func (l *Log) Verify(ctx context.Context, o VerifyOptions) (*Report, error) {
 	o.live = l.catalog.ends
-	return patiently(func() (*Report, error) { return verify(ctx, os.DirFS(l.options.Dir), o) })
+	return retryVerify(func() (*Report, error) { return verify(ctx, os.DirFS(l.options.Dir), o) })
 }
 
 // oldest is the first of the segments, 0 where there is none.

@@ -269,7 +269,7 @@ func (w *writer) flush() error {
 		}
 	}
 	if w.log.catalog.commit(w.first, w.written.sequence, w.size, w.written.head) {
-		w.log.house.nudge()
+		w.log.retention.nudge()
 	}
 	if w.made != nil {
 		w.log.checkpoints.publish(*w.made)

@@ -159,7 +159,7 @@ func (b *boltFile) page(id uint64) (*boltPage, error) {
 		return nil, fmt.Errorf("reading page %d: %w", id, err)
 	}
 	if own := boltOrder.Uint64(header); own != id {
-		return nil, fmt.Errorf("page %d says that it is page %d", id, own)
+		return nil, fmt.Errorf("page %d is numbered as page %d", id, own)
 	}
 	overflow := uint64(boltOrder.Uint32(header[12:]))
 	if overflow >= b.pages-id {

@@ -117,12 +117,12 @@ func (n *Node) stats() (memberStats, error) {
 	if n.o.Pack != nil {
 		s.entries = entriesShared
 	}
-	switch heard := r.LastContact(); {
+	switch contact := r.LastContact(); {
 	case r.State() == raft.Leader:
-	case heard.IsZero():
+	case contact.IsZero():
 		s.lastContact = never
 	default:
-		s.lastContact = time.Since(heard)
+		s.lastContact = time.Since(contact)
 	}
 	return s, nil
 }

@@ -46,7 +46,7 @@ type ClockOptions struct {
 	Ask    func(ctx context.Context, voter string) (time.Time, error)
 }
 
-// NewClockGuard makes the guard of a clock that nobody has vouched for.
+// NewClockGuard makes the guard of a clock that no other member has confirmed.
 func NewClockGuard(o ClockOptions) *ClockGuard { return &ClockGuard{o: o} }
 
 // Agree is part of a lease round: the tick that was asked for so long ago has just been applied, so agreed time was
@@ -125,7 +125,7 @@ func (g *ClockGuard) consult(ctx context.Context) error {
 		}
 	}
 	if need > 0 {
-		return fmt.Errorf("%w, or those of the others are: too few voters say the same time", ErrClock)
+		return fmt.Errorf("%w, or those of the others are: too few voters report the same time", ErrClock)
 	}
 	g.remember(g.o.Wall(), at, g.o.Boot()-at)
 	return nil

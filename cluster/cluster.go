@@ -202,7 +202,7 @@ func (o *Options) validate() error {
 	miss(o.GossipBind == "", "GossipBind", "such as 127.0.0.1:8431")
 	miss(o.Key.private == nil, "Key", "see LoadOrCreateNodeKey")
 	miss(o.FSM == nil, "FSM", "committed entries must go somewhere")
-	miss(o.Directory == nil, "Directory", "nobody could be let in without it")
+	miss(o.Directory == nil, "Directory", "no member could connect without it")
 	miss(o.Applied == nil, "Applied", "see Progress")
 	for i, key := range o.GossipKeys {
 		if len(key) != gossipKeySize {

@@ -48,7 +48,7 @@ type conns struct {
 	mu     sync.Mutex
 	open   map[*peerConn]struct{}
 	counts map[string]int // inbound, by key
-	joins  int            // connections of strangers, each of whom may have any number of keys
+	joins  int            // connections of unknown nodes, which may have any number of keys
 	closed bool
 }
 

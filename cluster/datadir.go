@@ -36,7 +36,7 @@ type dataDir struct {
 	identity nodeIdentity
 	fresh    bool  // nothing was here before
 	offline  bool  // nobody is to be found and let in
-	peersBad error // what is wrong with peers.json; see knowsItsWay
+	peersBad error // what is wrong with peers.json; see checkPeers
 }
 
 // nodeIdentity is node.json: what a data folder says about its owner.
@@ -118,7 +118,7 @@ func (d *dataDir) claim(self nodeIdentity) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		for _, name := range []string{logFile, peersFile, snapshotFolder, recoveryFile} {
 			if d.has(name) {
-				return corrupt(path, "is missing though "+name+" is there, so nothing says whose folder this is",
+				return corrupt(path, "is missing though "+name+" is there, so the folder's owner is unknown",
 					"put node.json back, or else "+adviceRejoin)
 			}
 		}
@@ -129,7 +129,7 @@ func (d *dataDir) claim(self nodeIdentity) error {
 		return folderError("reading whose data folder this is", err)
 	}
 	if err := privatefile.DecodeJSON(data, &d.identity); err != nil || d.identity.NodeID == "" {
-		return corrupt(path, "is damaged and doesn't say whose folder this is", "put it back from a copy of this node's folder, or else "+adviceRejoin)
+		return corrupt(path, "is damaged and does not name the folder's owner", "put it back from a copy of this node's folder, or else "+adviceRejoin)
 	}
 	switch found := &d.identity; {
 	case found.Format > identityFormat:

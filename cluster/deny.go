@@ -48,7 +48,7 @@ const (
 	denyDuplicate = "duplicate" // known already
 	denyMalformed = "malformed"
 	denyStale     = "stale"    // too old, or from the future
-	denyStranger  = "stranger" // of nobody who is a member
+	denyNonMember = "stranger" // a released label
 	denyForged    = "forged"   // not signed by the member that it names
 )
 
@@ -117,9 +117,9 @@ func (d *denials) deny(payload []byte) error {
 	return nil
 }
 
-// speak sends this node's own denies to every member. It and passOn don't share a queue or a pace, so that
+// sendLoop sends this node's own denies to every member. It and relayLoop don't share a queue or a pace, so that
 // neither can starve the other.
-func (d *denials) speak(ctx context.Context) {
+func (d *denials) sendLoop(ctx context.Context) {
 	pace := d.pace
 	for {
 		payload, ok := d.outbox.next(ctx)
@@ -141,8 +141,8 @@ func (d *denials) speak(ctx context.Context) {
 	}
 }
 
-// passOn sends what others said first to a few members.
-func (d *denials) passOn(ctx context.Context) {
+// relayLoop sends what others said first to a few members.
+func (d *denials) relayLoop(ctx context.Context) {
 	pace := d.pace
 	for {
 		message, ok := d.relays.next(ctx)
@@ -183,8 +183,8 @@ func (d *denials) sendTo(m Member, message []byte, event string) {
 	d.count(event)
 }
 
-// hear checks what has arrived, off memberlist's goroutines, and is the one that calls OnDeny.
-func (d *denials) hear(ctx context.Context) {
+// receiveLoop checks what has arrived, off memberlist's goroutines, and is the one that calls OnDeny.
+func (d *denials) receiveLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -216,7 +216,7 @@ func (d *denials) take(message []byte) (event string) {
 	}
 	origin, ok := d.roster.member(e.origin)
 	if !ok {
-		return denyStranger
+		return denyNonMember
 	}
 	if !e.signedBy(origin.Key) {
 		return denyForged

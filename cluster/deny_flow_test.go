@@ -41,7 +41,7 @@ func TestDenyReachesEveryNode(t *testing.T) {
 		eventually(t, func() bool { return n.events(t, denyDuplicate) == 120 }, "node %s", n.o.NodeID)
 		eventually(t, func() bool { return n.events(t, denyRelayed) == 120 })
 		require.Equal(t, 40, n.events(t, denyAccepted))
-		require.Zero(t, n.events(t, denyForged)+n.events(t, denyStranger)+n.events(t, denyStale)+n.events(t, denyMalformed))
+		require.Zero(t, n.events(t, denyForged)+n.events(t, denyNonMember)+n.events(t, denyStale)+n.events(t, denyMalformed))
 	}
 }
 
@@ -72,7 +72,7 @@ func TestDenyDropsWhatIsNotRight(t *testing.T) {
 	send(flipped, denyForged, 0)
 	send(sealed(t, newKey(t), "n1", now, []byte("stop")), denyForged, 0)
 	send(sealed(t, n1.o.Key, "n2", now, []byte("stop")), denyForged, 0)
-	send(sealed(t, stranger.o.Key, "n3", now, []byte("stop")), denyStranger, 0)
+	send(sealed(t, stranger.o.Key, "n3", now, []byte("stop")), denyNonMember, 0)
 	send(sealed(t, n1.o.Key, "n1", now-50_000, []byte("stop")), denyStale, 0)
 	send(good, denyAccepted, 1)
 	send(good, denyDuplicate, 0)
@@ -87,7 +87,7 @@ func TestDenyDropsWhatIsNotRight(t *testing.T) {
 	}
 	require.NoError(t, conn.Close())
 	require.NoError(t, stranger.Deny([]byte("stop")))
-	eventually(t, func() bool { return n2.events(t, denyStranger) == 2 })
+	eventually(t, func() bool { return n2.events(t, denyNonMember) == 2 })
 	require.Equal(t, received+1, n2.events(t, denyReceived))
 
 	// A member that is let in and put out again.
@@ -96,7 +96,7 @@ func TestDenyDropsWhatIsNotRight(t *testing.T) {
 	eventually(t, func() bool { return n2.ear.heard("n3", "stop") == 1 })
 	n2.expel("n3")
 	require.NoError(t, stranger.Deny([]byte("stop again")))
-	eventually(t, func() bool { return n2.events(t, denyStranger) == 3 })
+	eventually(t, func() bool { return n2.events(t, denyNonMember) == 3 })
 	require.Zero(t, n2.ear.heard("n3", "stop again"))
 }
 

@@ -82,7 +82,7 @@ func TestDenyThatIsNotTaken(t *testing.T) {
 		{"a bit flipped", denyForged, flipped},
 		{"in the name of another member", denyForged, sealed(t, l.keys["n3"], "n2", l.now.UnixMilli(), []byte("stop"))},
 		{"in the name of this node", denyForged, sealed(t, l.keys["n3"], "n1", l.now.UnixMilli(), []byte("stop"))},
-		{"of nobody", denyStranger, l.says(t, "n4", "stop", 0)},
+		{"of nobody", denyNonMember, l.says(t, "n4", "stop", 0)},
 		{"older than the window", denyStale, l.says(t, "n2", "stop", 45*time.Second+time.Millisecond)},
 		{"from the future", denyStale, l.says(t, "n2", "stop", -10*time.Second-time.Millisecond)},
 		{"of 1970", denyStale, sealed(t, l.keys["n2"], "n2", 0, []byte("stop"))},
@@ -122,11 +122,11 @@ func TestDenyOfAMemberThatComesAndGoes(t *testing.T) {
 	t.Parallel()
 	l := newListener(t)
 	message := l.says(t, "n4", "stop", 0)
-	require.Equal(t, denyStranger, l.take(message))
+	require.Equal(t, denyNonMember, l.take(message))
 	l.admit("n4")
 	require.Equal(t, denyAccepted, l.take(message), "what was refused is not held against it")
 	delete(l.table.state.Members, "n4")
-	require.Equal(t, denyStranger, l.take(l.says(t, "n4", "stop", 0)))
+	require.Equal(t, denyNonMember, l.take(l.says(t, "n4", "stop", 0)))
 	require.Equal(t, 1, l.ear.len())
 }
 

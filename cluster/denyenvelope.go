@@ -63,7 +63,7 @@ func sealDeny(key NodeKey, origin string, at int64, payload []byte) ([]byte, err
 	return append(message, key.Sign(append([]byte(denyPurpose), message...))...), nil
 }
 
-// parseDeny takes a message apart. It vouches for the form only; see signedBy.
+// parseDeny takes a message apart. It checks the form only; see signedBy.
 func parseDeny(message []byte) (denyEnvelope, error) {
 	if len(message) < minDenyMessage || len(message) > maxDenyMessage {
 		return denyEnvelope{}, fmt.Errorf("%w: %d bytes", errMalformedDeny, len(message))
@@ -79,8 +79,8 @@ func parseDeny(message []byte) (denyEnvelope, error) {
 	payloadSize := len(message) - denyFixedSize - idSize
 	timeAt := 2 + idSize
 	sizeAt := timeAt + denyTimeSize + denyNonceSize
-	if said := int(binary.BigEndian.Uint16(message[sizeAt:])); said != payloadSize || said > MaxDenyPayload {
-		return denyEnvelope{}, fmt.Errorf("%w: a payload of %d bytes where %d are said", errMalformedDeny, payloadSize, said)
+	if declared := int(binary.BigEndian.Uint16(message[sizeAt:])); declared != payloadSize || declared > MaxDenyPayload {
+		return denyEnvelope{}, fmt.Errorf("%w: a payload of %d bytes where %d are declared", errMalformedDeny, payloadSize, declared)
 	}
 	at := binary.BigEndian.Uint64(message[timeAt:])
 	if at > math.MaxInt64 {

@@ -6,7 +6,7 @@ import "time"
 // reckons that cost for clusters that nobody has, so that a figure is not kept in two places.
 type Figures struct {
 	LeaseRenewal  time.Duration // between the starts of two rounds of a node
-	TickGather    time.Duration // that a tick waits for company
+	TickGather    time.Duration // that a tick waits for more requests
 	CommitTimeout time.Duration // raft's; a follower that is sent nothing hears from the leader after one to two of them
 	Heartbeat     time.Duration // raft's heartbeats are between one and two of these apart
 	DenyFanout    int           // members that a deny is passed on to
@@ -17,7 +17,7 @@ type Figures struct {
 	GossipProbe   time.Duration // between two probes of a node
 }
 
-// denyRepeated is what package server does; see MaxDenyPayload for whose bytes these are.
+// denyRepeated is what package node does; see MaxDenyPayload for whose bytes these are.
 const denyRepeated = 10 * time.Second
 
 // FiguresOf are those of a cluster of so many members.

@@ -228,7 +228,7 @@ func (g *gossip) stop(ctx context.Context) error {
 		patience = max(min(patience, time.Until(deadline)), time.Millisecond)
 	}
 	if err := list.Leave(patience); err != nil {
-		g.logger.Debug("saying farewell", "error", err)
+		g.logger.Debug("leaving gossip", "error", err)
 	}
 	return list.Shutdown()
 }

@@ -39,14 +39,14 @@ func (g guardedRaft) guard(id raft.ServerID, becomes raft.ServerSuffrage, change
 	if s, ok := find(config, string(id)); !ok || s.Suffrage == becomes {
 		return failedFuture{fmt.Errorf("server %s can't become a %s: it is one already, or no member any more", id, suffrage(becomes))}
 	}
-	if !g.pilot.carriesOut(config, id, becomes) {
+	if !g.pilot.matchesPlan(config, id, becomes) {
 		return failedFuture{fmt.Errorf("server %s is left as it is: the plan is of before the last change of voters", id)}
 	}
 	return spreadFuture{change(index), g.pilot}
 }
 
 // planFor begins a plan that goes by these servers' standing, and returns for how long the number of voters has been even.
-func (p *pilot) planFor(servers []standing, now time.Time) (even time.Duration) {
+func (p *pilot) planFor(servers []serverHealth, now time.Time) (even time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.planned = make(map[raft.ServerID]bool, len(servers))
@@ -65,9 +65,9 @@ func (p *pilot) planFor(servers []standing, now time.Time) (even time.Duration) 
 	return now.Sub(p.even)
 }
 
-// carriesOut reports whether the configuration's voters are those of the plan in hand, and if so notes the change
+// matchesPlan reports whether the configuration's voters are those of the plan in hand, and if so notes the change
 // that is made next. A change that fails leaves the rest of its plan undone, which autopilot drops anyway.
-func (p *pilot) carriesOut(config raft.Configuration, id raft.ServerID, becomes raft.ServerSuffrage) bool {
+func (p *pilot) matchesPlan(config raft.Configuration, id raft.ServerID, becomes raft.ServerSuffrage) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	count := 0

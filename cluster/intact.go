@@ -200,7 +200,7 @@ func readState(dir *dataDir, logs raft.LogStore, stable raft.StableStore) (f log
 		f.lastTerm = entry.Term
 	}
 	if f.term < f.lastTerm {
-		return f, corrupt(path, fmt.Sprintf("says that this node is in term %d, and its log is in %d, so its votes are lost", f.term, f.lastTerm), adviceRejoin)
+		return f, corrupt(path, fmt.Sprintf("records that this node is in term %d, and its log is in %d, so its votes are lost", f.term, f.lastTerm), adviceRejoin)
 	}
 	return f, nil
 }
@@ -228,7 +228,7 @@ func (s *snapshots) pick(found logState) (damaged map[string]error, err error) {
 		}
 		if meta.Term > found.term {
 			return nil, corrupt(filepath.Join(filepath.Dir(s.folder), logFile),
-				fmt.Sprintf("says that this node is in term %d, and snapshot %s is of a later one, so its votes are lost", found.term, id), adviceRejoin)
+				fmt.Sprintf("records that this node is in term %d, and snapshot %s is of a later one, so its votes are lost", found.term, id), adviceRejoin)
 		}
 		s.newest = index
 	}
@@ -296,7 +296,7 @@ func (n *Node) openRaft() (r *raft.Raft, err error) {
 	if err := guarded(n.dir.file(logFile), open); err != nil {
 		// The checksums were right, so the state machine doesn't know what it reads.
 		if kept := newestFirst(snapshotNames(n.dir.file(snapshotFolder))); len(kept) > 0 && !errors.Is(err, ErrCorruptFolder) {
-			return nil, fmt.Errorf("%w: snapshot %s can't be restored (the log says why); if a newer version has run here, install that one again: %w",
+			return nil, fmt.Errorf("%w: snapshot %s can't be restored (see the log for the cause); if a newer version has run here, install that one again: %w",
 				ErrCorruptFolder, filepath.Join(n.dir.file(snapshotFolder), kept[0]), err)
 		}
 		return nil, fmt.Errorf("opening the log: %w", err)

@@ -10,7 +10,7 @@ import (
 )
 
 // JoinHandler answers a key that isn't in the table. All that is known is that the other end has that key; the
-// body must prove the rest. What it returns goes to the stranger, errors only as their text.
+// body must prove the rest. What it returns goes to the unknown node, errors only as their text.
 type JoinHandler func(ctx context.Context, key ed25519.PublicKey, remote net.Addr, body []byte) ([]byte, error)
 
 // joinTimeout bounds a join from the first byte to the last.

@@ -11,7 +11,7 @@ import (
 
 // What an entry of the log costs - a write to the leader's disk, the way to every follower and to their disks - costs
 // as much for a command of 200 bytes as for a hundred of them. So commands that wait while earlier ones are on their
-// way go together, in one entry that Options.Pack makes. Nobody waits for company: a command that comes while
+// way go together, in one entry that Options.Pack makes. No command waits for a batch: a command that comes while
 // little is on its way leaves at once.
 
 // Bounds of an entry that commands share. Raft keeps logCacheEntries of them in memory for followers, and sends
@@ -37,7 +37,7 @@ type Responses interface {
 	At(i int) any
 }
 
-// Terms say in what company a command may travel.
+// Terms specify how a command is batched.
 type Terms struct {
 	// Urgent commands wait for none but their like.
 	Urgent bool

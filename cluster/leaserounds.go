@@ -143,7 +143,7 @@ func (l *Lease) round(ctx context.Context, asked time.Duration) *leaseLoss {
 		return nil
 	}
 	l.grant.Store(&leaseGrant{proved: true, noted: asked, until: asked + min(duration, l.o.Duration())})
-	l.loss.Store(&leaseLoss{reason: LossExpired, detail: "the lease ran out before it was renewed: this process or its machine stood still"})
+	l.loss.Store(&leaseLoss{reason: LossExpired, detail: "the lease ran out before it was renewed: this process or its machine was paused"})
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 const (
 	rejectedBusy      = "busy"
 	rejectedHandshake = "handshake"
-	rejectedStranger  = "stranger"
+	rejectedNonMember = "stranger"
 )
 
 // Values of the label "outcome" of proposals.
@@ -45,7 +45,7 @@ type metrics struct {
 func newMetrics(n *Node) *metrics {
 	m := new(metrics)
 	m.rejected = m.Counters("deputy_cluster_rejected_connections_total", "Connections to the cluster port that were refused, by reason.",
-		"reason", rejectedBusy, rejectedHandshake, rejectedStranger)
+		"reason", rejectedBusy, rejectedHandshake, rejectedNonMember)
 	m.proposals = m.Counters("deputy_cluster_proposals_total", "Commands proposed at this node, by outcome.",
 		"outcome", proposalApplied, proposalRefused, proposalUnknown)
 	m.entries = m.Counter("deputy_cluster_entries_total", "Log entries that this node proposed; commands that wait at the same time share one.")
@@ -53,7 +53,7 @@ func newMetrics(n *Node) *metrics {
 		prometheus.ExponentialBuckets(0.0005, 2, 15)) // 0.5 ms to 8 s
 	m.stalls = m.Counter("deputy_cluster_disk_stalls_total", "Writes to the log that failed or took too long.")
 	m.denies = m.Counters("deputy_cluster_deny_messages_total", "Deny messages of gossip, by what became of them; sent, relayed and unsent count datagrams.",
-		"event", denySent, denyRelayed, denyUnsent, denyReceived, denyAccepted, denyDuplicate, denyMalformed, denyStale, denyStranger, denyForged)
+		"event", denySent, denyRelayed, denyUnsent, denyReceived, denyAccepted, denyDuplicate, denyMalformed, denyStale, denyNonMember, denyForged)
 	m.denyOverflow = m.Counters("deputy_cluster_deny_overflow_total", "Deny messages that were dropped because a queue was full.",
 		"queue", denyQueueIn, denyQueueOut, denyQueueRelay)
 	m.addState(n)

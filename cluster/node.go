@@ -268,12 +268,12 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.running.Go(func() { n.gossip.run(background) })
-	n.running.Go(func() { n.gossip.denials.hear(background) })
-	n.running.Go(func() { n.gossip.denials.speak(background) })
-	n.running.Go(func() { n.gossip.denials.passOn(background) })
+	n.running.Go(func() { n.gossip.denials.receiveLoop(background) })
+	n.running.Go(func() { n.gossip.denials.sendLoop(background) })
+	n.running.Go(func() { n.gossip.denials.relayLoop(background) })
 	n.running.Go(func() { n.leaveInQuarantine(background) })
 	n.running.Go(n.pilot.run)
-	n.running.Go(func() { n.keepHouse(background) })
+	n.running.Go(func() { n.followMembers(background) })
 	n.running.Go(func() { n.findPeers(background) })
 	n.running.Go(func() { n.keepTailShort(background) })
 	return nil

@@ -42,24 +42,24 @@ func TestAPlanFollowsItsOwnChanges(t *testing.T) {
 		return c
 	}
 	p := &pilot{}
-	require.False(t, p.carriesOut(config("n1"), "n2", raft.Voter), "no plan yet")
+	require.False(t, p.matchesPlan(config("n1"), "n2", raft.Voter), "no plan yet")
 
 	p.planFor(votersOf("n1", "n2", "n3"), time.Time{})
-	require.False(t, p.carriesOut(config("n1", "n2"), "n2", raft.Nonvoter), "one fewer than planned for")
-	require.False(t, p.carriesOut(config("n1", "n2", "n3", "n4"), "n2", raft.Nonvoter), "one more")
-	require.False(t, p.carriesOut(config("n1", "n2", "n4"), "n2", raft.Nonvoter), "as many, and others")
+	require.False(t, p.matchesPlan(config("n1", "n2"), "n2", raft.Nonvoter), "one fewer than planned for")
+	require.False(t, p.matchesPlan(config("n1", "n2", "n3", "n4"), "n2", raft.Nonvoter), "one more")
+	require.False(t, p.matchesPlan(config("n1", "n2", "n4"), "n2", raft.Nonvoter), "as many, and others")
 
-	require.True(t, p.carriesOut(config("n1", "n2", "n3"), "n2", raft.Nonvoter))
-	require.False(t, p.carriesOut(config("n1", "n2", "n3"), "n4", raft.Voter), "its own first change was undone")
-	require.True(t, p.carriesOut(config("n1", "n3"), "n4", raft.Voter))
-	require.True(t, p.carriesOut(config("n1", "n3", "n4"), "n2", raft.Voter))
+	require.True(t, p.matchesPlan(config("n1", "n2", "n3"), "n2", raft.Nonvoter))
+	require.False(t, p.matchesPlan(config("n1", "n2", "n3"), "n4", raft.Voter), "its own first change was undone")
+	require.True(t, p.matchesPlan(config("n1", "n3"), "n4", raft.Voter))
+	require.True(t, p.matchesPlan(config("n1", "n3", "n4"), "n2", raft.Voter))
 }
 
-func votersOf(ids ...raft.ServerID) (servers []standing) {
+func votersOf(ids ...raft.ServerID) (servers []serverHealth) {
 	for _, id := range ids {
-		servers = append(servers, standing{id: id, voter: true})
+		servers = append(servers, serverHealth{id: id, voter: true})
 	}
-	return append(servers, standing{id: "another"})
+	return append(servers, serverHealth{id: "another"})
 }
 
 // pilotAt is a pilot that looks at servers whose health is made up: n1 leads, n2 and n3 vote, n4 does not.

@@ -13,7 +13,7 @@ import (
 )
 
 // port is the one TCP port. It proves keys, checks them against the roster, and hands each connection to the
-// protocol that ALPN names. Strangers cost one handshake, bounded in number and time.
+// protocol that ALPN names. Unknown nodes cost one handshake, bounded in number and time.
 type port struct {
 	listener    net.Listener
 	certificate tls.Certificate
@@ -168,7 +168,7 @@ func (p *port) handshake(ctx context.Context, raw net.Conn) (*peerConn, string) 
 		_ = raw.Close()
 		reason := rejectedHandshake
 		if errors.Is(err, errNotMember) {
-			reason = rejectedStranger
+			reason = rejectedNonMember
 		}
 		p.metrics.rejected.WithLabelValues(reason).Inc()
 		p.logger.Debug("refused a cluster connection", "from", raw.RemoteAddr().String(), "error", err)

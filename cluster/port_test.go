@@ -63,7 +63,7 @@ func TestAnotherKeyGetsNowhere(t *testing.T) {
 	requireDeaf(t, dialAs(t, n, stranger, protocolRaft), []byte{3}) // TimeoutNow: "stand for election"
 	requireDeaf(t, dialAs(t, n, stranger, ""), echo)
 	requireDeaf(t, dialAs(t, n, stranger, "h2"), echo)
-	eventually(t, func() bool { return counted(t, n.metrics.rejected.WithLabelValues(rejectedStranger)) == 2 })
+	eventually(t, func() bool { return counted(t, n.metrics.rejected.WithLabelValues(rejectedNonMember)) == 2 })
 
 	// On the join protocol the key is all that is proved: the handler asks for the secret.
 	_, err := JoinCall(t.Context(), n.ClusterAddr(), n.o.Key.Public(), newKey(t), []byte(`{"Secret":"guess"}`))

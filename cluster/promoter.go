@@ -24,27 +24,27 @@ var _ autopilot.Promoter = promoter{}
 // CalculatePromotionsAndDemotions is called by autopilot, which applies an unhealthy voter's demotion first,
 // then promotions, and other demotions only in a round without promotions.
 func (p promoter) CalculatePromotionsAndDemotions(config *autopilot.Config, state *autopilot.State) autopilot.RaftChanges {
-	servers, now := p.standings(state), p.node.o.Clock()
+	servers, now := p.healthOf(state), p.node.o.Clock()
 	even := p.planFor(servers, now)
 	promote, demote := plan(servers, now, even, config.ServerStabilizationTime, p.node.tuning.ReplaceDeadAfter)
 	return autopilot.RaftChanges{Promotions: promote, Demotions: demote}
 }
 
-func (p promoter) standings(state *autopilot.State) []standing {
+func (p promoter) healthOf(state *autopilot.State) []serverHealth {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	servers := make([]standing, 0, len(state.Servers))
+	servers := make([]serverHealth, 0, len(state.Servers))
 	for id, s := range state.Servers {
 		report := p.members[string(id)]
-		servers = append(servers, standing{
+		servers = append(servers, serverHealth{
 			id: id, leader: id == state.Leader, voter: s.HasVotingRights(), healthy: report.healthy, since: report.since,
 		})
 	}
 	return servers
 }
 
-// standing is what matters of a server.
-type standing struct {
+// serverHealth is what matters of a server.
+type serverHealth struct {
 	id      raft.ServerID
 	leader  bool
 	voter   bool
@@ -64,8 +64,8 @@ type standing struct {
 //   - A voter that has been dead for long lends its vote to a healthy non-voter, if there is one. It stays a
 //     member and may get its vote back later. Without a stand-in it keeps the vote: it may yet return.
 //   - Nobody is ever removed.
-func plan(servers []standing, now time.Time, even, stabilization, replaceAfter time.Duration) (promote, demote []raft.ServerID) {
-	var voters, ready []standing
+func plan(servers []serverHealth, now time.Time, even, stabilization, replaceAfter time.Duration) (promote, demote []raft.ServerID) {
+	var voters, ready []serverHealth
 	healthy, coming := 0, false
 	for _, s := range servers {
 		lasts := now.Sub(s.since) >= stabilization
@@ -82,7 +82,7 @@ func plan(servers []standing, now time.Time, even, stabilization, replaceAfter t
 		}
 	}
 	// The longest healthy first, and the same order on every leader.
-	slices.SortFunc(ready, func(a, b standing) int { return cmp.Or(a.since.Compare(b.since), cmp.Compare(a.id, b.id)) })
+	slices.SortFunc(ready, func(a, b serverHealth) int { return cmp.Or(a.since.Compare(b.since), cmp.Compare(a.id, b.id)) })
 	slices.SortFunc(voters, dispensable)
 	count := len(voters)
 
@@ -118,8 +118,8 @@ func plan(servers []standing, now time.Time, even, stabilization, replaceAfter t
 
 // dispensable sorts the voter that is missed the least first: the longest dead, then the latest to have become
 // healthy. The leader comes last.
-func dispensable(a, b standing) int {
-	rank := func(s standing) int {
+func dispensable(a, b serverHealth) int {
+	rank := func(s serverHealth) int {
 		switch {
 		case s.leader:
 			return 2
@@ -138,7 +138,7 @@ func dispensable(a, b standing) int {
 	return cmp.Or(b.since.Compare(a.since), cmp.Compare(a.id, b.id))
 }
 
-func ids(servers []standing) []raft.ServerID {
+func ids(servers []serverHealth) []raft.ServerID {
 	list := make([]raft.ServerID, len(servers))
 	for i, s := range servers {
 		list[i] = s.id

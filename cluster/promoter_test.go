@@ -18,10 +18,10 @@ const (
 
 // cast reads "L v v? v- n n+": a leader; voters that are healthy, sick for a moment, or long dead; non-voters
 // that are new, or healthy for long. Servers are named by position.
-func cast(text string, now time.Time) []standing {
-	var servers []standing
+func cast(text string, now time.Time) []serverHealth {
+	var servers []serverHealth
 	for i, word := range strings.Fields(text) {
-		s := standing{id: raft.ServerID('a' + rune(i)), healthy: true, since: now.Add(-time.Hour).Add(time.Duration(i) * time.Second)}
+		s := serverHealth{id: raft.ServerID('a' + rune(i)), healthy: true, since: now.Add(-time.Hour).Add(time.Duration(i) * time.Second)}
 		s.leader = word == "L"
 		s.voter = s.leader || word[0] == 'v'
 		switch {
@@ -127,7 +127,7 @@ func TestPlansKeepAMajorityAlive(t *testing.T) {
 	})
 }
 
-func set(servers []standing, id raft.ServerID, voter bool) {
+func set(servers []serverHealth, id raft.ServerID, voter bool) {
 	for i := range servers {
 		if servers[i].id == id {
 			servers[i].voter = voter
@@ -135,7 +135,7 @@ func set(servers []standing, id raft.ServerID, voter bool) {
 	}
 }
 
-func count(servers []standing) (alive, voters int) {
+func count(servers []serverHealth) (alive, voters int) {
 	for _, s := range servers {
 		if s.voter {
 			voters++
@@ -147,7 +147,7 @@ func count(servers []standing) (alive, voters int) {
 	return alive, voters
 }
 
-func requireMajority(t *rapid.T, servers []standing) {
+func requireMajority(t *rapid.T, servers []serverHealth) {
 	alive, voters := count(servers)
 	require.GreaterOrEqual(t, alive, voters/2+1)
 }

@@ -191,7 +191,7 @@ func (d *dataDir) refuseHalfRecovered() error {
 		return err
 	}
 	if stage == recoveryBegun {
-		return fmt.Errorf("%w: %s says that a recovery from lost quorum was begun and not finished; run the recovery again, it goes on where it was",
+		return fmt.Errorf("%w: %s records that a recovery from lost quorum was begun and not finished; run the recovery again, it goes on where it was",
 			ErrCorruptFolder, d.file(recoveryFile))
 	}
 	return nil

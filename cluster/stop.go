@@ -26,7 +26,7 @@ func (n *Node) stop(ctx context.Context) error {
 	n.urgent.close()
 	n.ordinary.close()
 	if r != nil {
-		n.seeOff(ctx)
+		n.awaitCommands(ctx)
 		n.handOver(ctx, r)
 		n.endRaft(r) // begins; whoever waits for raft meanwhile is told
 	}
@@ -77,13 +77,13 @@ func (n *Node) shutDown(r *raft.Raft) {
 	}()
 }
 
-// farewell is how long a node that stops waits for the commands that are on their way: a stalled disk or a lost quorum
+// commandsWait is how long a node that stops waits for the commands that are on their way: a stalled disk or a lost quorum
 // should not hold it up.
-const farewell = time.Second
+const commandsWait = time.Second
 
-// seeOff waits for the commands that are on their way, so that those who proposed them learn what became of them.
-func (n *Node) seeOff(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, farewell)
+// awaitCommands waits for the commands that are on their way, so that those who proposed them learn what became of them.
+func (n *Node) awaitCommands(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, commandsWait)
 	defer cancel()
 	if err := await(ctx, "commands", n.committing.Wait); err != nil {
 		n.logger.Warn("stopping with commands on their way; who proposed them can't know what becomes of them", "error", err)

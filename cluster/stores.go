@@ -74,7 +74,7 @@ func (s *stores) open(dir *dataDir, logger hclog.Logger) error {
 	if err := dir.removeUnfinished(logger); err != nil {
 		return err
 	}
-	return s.knowsItsWay(dir, logger)
+	return s.checkPeers(dir, logger)
 }
 
 // openLog opens the log, or makes it in a folder that never had one.
@@ -159,11 +159,11 @@ func isAlone(config raft.Configuration, id string) bool {
 	return len(config.Servers) == 1 && string(config.Servers[0].ID) == id
 }
 
-// knowsItsWay decides what becomes of a node that has no list of peers, or one that can't be read. The list is a
+// checkPeers decides what becomes of a node that has no list of peers, or one that can't be read. The list is a
 // copy of the table of members, but until the log is replayed there is no other, nobody is let in without it, and
 // the log isn't replayed before the leader was let in. So it can be done without only where there is a snapshot,
 // which has a table, where there is nobody to let in, or where nothing was ever received.
-func (s *stores) knowsItsWay(dir *dataDir, logger hclog.Logger) error {
+func (s *stores) checkPeers(dir *dataDir, logger hclog.Logger) error {
 	bad := dir.peersBad
 	if bad == nil && dir.has(peersFile) {
 		return nil
@@ -182,7 +182,7 @@ func (s *stores) knowsItsWay(dir *dataDir, logger hclog.Logger) error {
 		if bad != nil {
 			what = "can't be read (" + bad.Error() + ")"
 		}
-		return corrupt(path, what+", and without it this node would let nobody in",
+		return corrupt(path, what+", and without it this node would refuse all members",
 			"copy "+peersFile+" from any other member of the same cluster into this folder and start again")
 	}
 	if bad == nil {

@@ -24,7 +24,7 @@ type tickRound struct {
 }
 
 const (
-	// tickGather is how long a tick waits for company. It bounds the log's idle growth to a handful of entries
+	// tickGather is how long a tick waits for more requests. It bounds the log's idle growth to a handful of entries
 	// a second however many nodes there are.
 	tickGather = 100 * time.Millisecond
 

@@ -13,8 +13,8 @@ import (
 // announceEvery is how often a node that has moved says so, until the leader finds it.
 const announceEvery = time.Second
 
-// catchUp returns what is asked until this node may speak. A node whose address has changed hears nothing from a leader that
-// dials the old one, and so doesn't know who leads: it tells each member, of whom the leader listens.
+// catchUp returns a step that fails until this node holds a lease. A node whose address has changed receives nothing, as the leader
+// dials the old one. So it does not know the leader, and announces its address to each member.
 func (n *Node) catchUp() func(context.Context) error {
 	last := time.Now()
 	return func(ctx context.Context) error {
@@ -51,10 +51,10 @@ func (n *Node) announce(ctx context.Context) {
 	}
 }
 
-// readmit tells the cluster where this node is now, if that has changed since it was last in.
+// readmit commits this node's addresses if they have changed.
 func (n *Node) readmit(ctx context.Context) error {
 	self := n.self()
-	return n.retry(ctx, "telling the cluster this node's addresses", func(ctx context.Context) error {
+	return n.retry(ctx, "announcing this node's addresses", func(ctx context.Context) error {
 		known, ok := n.fsm.View().Member(self.ID)
 		if !ok || !known.Removed.IsZero() {
 			return finalError{identity.Errorf(identity.CodeMemberRemoved, "node %s is not a member of the cluster any more", self.ID)}

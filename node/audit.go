@@ -31,7 +31,7 @@ type auditTrail struct {
 }
 
 // openAudit opens the log. What it signs, it signs as the node: the public half of that key is in the table of members, so
-// anybody can check it, and it stays the same while the key that signs tokens is replaced.
+// any client can check it, and it stays the same while the key that signs tokens is replaced.
 func (n *Node) openAudit() (err error) {
 	t := n.audit
 	t.forks = promauto.With(n.o.Registerer).NewCounter(prometheus.CounterOpts{

@@ -9,10 +9,10 @@ import (
 // ballot gathers what keepers say of the use of one assertion.
 type ballot struct {
 	tenures []tenure
-	said    []answer // one of each keeper at most
+	answers []answer // one of each keeper at most
 }
 
-func (b *ballot) add(a answer) { b.said = append(b.said, a) }
+func (b *ballot) add(a answer) { b.answers = append(b.answers, a) }
 
 // keepers lists each once.
 func (b *ballot) keepers() (all []keeper) {
@@ -43,7 +43,7 @@ func (b *ballot) missing() int {
 		return len(b.keepers()) // each set wants its own majority
 	}
 	n := len(b.tenures[0].keepers)/2 + 1
-	for _, a := range b.said {
+	for _, a := range b.answers {
 		if a.verdict == proofs.Fresh {
 			n--
 		}
@@ -51,10 +51,10 @@ func (b *ballot) missing() int {
 	return n
 }
 
-// with is the result where no more answers come, but for those of older members. They remember their own uses and no others,
+// with is the result where no more answers come, except for those of older members. They remember their own uses and no others,
 // and so agree to all. They count last, as the others may know better.
 func (b *ballot) with(older []answer) proofs.Verdict {
-	b.said = append(b.said, older...)
+	b.answers = append(b.answers, older...)
 	if verdict, done := b.result(); done {
 		return verdict
 	}
@@ -63,15 +63,15 @@ func (b *ballot) with(older []answer) proofs.Verdict {
 
 // refusal says why there is no majority: what the client can change by itself comes first.
 func (b *ballot) refusal() proofs.Verdict {
-	said := func(v proofs.Verdict) bool {
-		return slices.ContainsFunc(b.said, func(a answer) bool { return a.verdict == v })
+	reported := func(v proofs.Verdict) bool {
+		return slices.ContainsFunc(b.answers, func(a answer) bool { return a.verdict == v })
 	}
 	switch {
-	case said(proofs.Used):
+	case reported(proofs.Used):
 		return proofs.Used
 	case !b.majorities(func(v proofs.Verdict, _ bool) bool { return v != proofs.Unknown }):
 		return proofs.Unknown // also where the silent ones could speak
-	case said(proofs.Full):
+	case reported(proofs.Full):
 		return proofs.Full
 	}
 	return proofs.Undecided
@@ -82,8 +82,8 @@ func (b *ballot) majorities(counts func(v proofs.Verdict, answered bool) bool) b
 	for _, t := range b.tenures {
 		n := 0
 		for _, k := range t.keepers {
-			i := slices.IndexFunc(b.said, func(a answer) bool { return a.member == k.id })
-			if i < 0 && counts(proofs.Undecided, false) || i >= 0 && counts(b.said[i].verdict, true) {
+			i := slices.IndexFunc(b.answers, func(a answer) bool { return a.member == k.id })
+			if i < 0 && counts(proofs.Undecided, false) || i >= 0 && counts(b.answers[i].verdict, true) {
 				n++
 			}
 		}

@@ -103,7 +103,7 @@ func (n *Node) firstSettings() (identity.Settings, error) {
 }
 
 // makeRootToken writes the token to its file before it is committed: a crash in between leaves a file with a
-// token that doesn't work and is made again, never a cluster that nobody can enter.
+// token that doesn't work and is made again, never a cluster without an admin.
 func (n *Node) makeRootToken(ctx context.Context) error {
 	secret := randomBytes(32)
 	text := rootTokenPrefix + base64.RawURLEncoding.EncodeToString(secret)

@@ -20,18 +20,18 @@ import (
 
 const (
 	// provisionalFor is how long a node believes a deny that nothing has made final, at least: it must outlast the
-	// leases by which a node may speak that has not applied the commit yet.
+	// leases by which a node may answer that has not applied the commit yet.
 	provisionalFor = 30 * time.Second
 	// repeatEvery is how often the origin says it again until the outcome is known: twice may be lost.
 	repeatEvery = 10 * time.Second
 	// maxProvisional bounds what others may put into this node's set by gossip: some 45 MB. What is left out is
 	// final a moment later, by the log.
 	maxProvisional = 1 << 18
-	// maxRepeats bounds the denies that are said again. Those beyond are said once, and told by RPC.
+	// maxRepeats bounds the denies that are repeated. Further ones are gossiped once, and sent by call.
 	maxRepeats = 1 << 17
 	// denyRound is how often what is to be repeated is looked for.
 	denyRound = 50 * time.Millisecond
-	// sweepEvery is how often provisional entries that nobody repeats are dropped.
+	// sweepEvery is how often expired provisional entries are dropped.
 	sweepEvery = time.Second
 )
 
@@ -49,7 +49,7 @@ type denyCarrier interface {
 // put into the sets is provisional: it runs out unless it is repeated, and the log or a fence makes it final.
 //
 // A deny goes two ways. A signed datagram to every member, relayed by each, is fast and finds its way around a
-// broken link. A call over the cluster port is certain where it arrives, and tells who has heard.
+// broken link. A call over the cluster port is certain where it arrives, and confirms its receipt.
 type denials struct {
 	self    string
 	set     *revocation.Set
@@ -60,7 +60,7 @@ type denials struct {
 	lease   func() time.Duration // the longest that any node may hold
 	logger  *slog.Logger
 	metrics *denyMetrics
-	tellers *tellers
+	fanout  *denyFanout
 
 	provisional atomic.Int64 // entries in the set, as of the last sweep, and those added since
 
@@ -71,7 +71,7 @@ type denials struct {
 }
 
 type denyMetrics struct {
-	local, gossip, told, malformed, overflow prometheus.Counter
+	local, gossip, call, malformed, overflow prometheus.Counter
 }
 
 func newDenials(self string, journal *revocation.Journal, carrier denyCarrier, wall func() time.Time, lease func() time.Duration, logger *slog.Logger, r prometheus.Registerer) *denials {
@@ -79,15 +79,15 @@ func newDenials(self string, journal *revocation.Journal, carrier denyCarrier, w
 		self: self, set: journal.Set(), journal: journal, carrier: carrier, wall: wall, boot: cluster.BootTime, lease: lease,
 		logger: logger.With("component", "denials"), repeats: make(map[*denied]struct{}), wake: make(chan struct{}, 1),
 	}
-	d.tellers = newTellers(carrier, d.boot)
+	d.fanout = newDenyFanout(carrier, d.boot)
 	factory := promauto.With(r)
-	heard := factory.NewCounterVec(prometheus.CounterOpts{
+	received := factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "deputy_denies_total",
 		Help: "Handles denied before their revocation was committed, by the way they came here; dropped ones are final once the log brings them.",
 	}, []string{"by"})
 	d.metrics = &denyMetrics{
-		local: heard.WithLabelValues("request"), gossip: heard.WithLabelValues("gossip"), told: heard.WithLabelValues("call"),
-		malformed: heard.WithLabelValues("malformed"), overflow: heard.WithLabelValues("dropped"),
+		local: received.WithLabelValues("request"), gossip: received.WithLabelValues("gossip"), call: received.WithLabelValues("call"),
+		malformed: received.WithLabelValues("malformed"), overflow: received.WithLabelValues("dropped"),
 	}
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "deputy_denies_provisional", Help: "Denied handles that may not be committed yet, at most.",
@@ -95,11 +95,11 @@ func newDenials(self string, journal *revocation.Journal, carrier denyCarrier, w
 	return d
 }
 
-// Deny puts the handles into this node's set and tells every member. It does not wait for anybody.
+// Deny puts the handles into this node's set and sends them to every member. It does not wait.
 func (d *denials) Deny(handles []identity.Handle) api.Denied { return d.deny(handles) }
 
 func (d *denials) deny(handles []identity.Handle) *denied {
-	said := &denied{handles: handles, began: d.boot()}
+	deny := &denied{handles: handles, began: d.boot()}
 	d.metrics.local.Add(float64(len(handles)))
 	d.add(handles)
 	var others []string
@@ -108,23 +108,23 @@ func (d *denials) deny(handles []identity.Handle) *denied {
 			others = append(others, m.ID)
 		}
 	}
-	said.expect(len(others))
+	deny.expect(len(others))
 	d.mu.Lock()
 	d.outbox = append(d.outbox, handles...)
 	if len(d.repeats) < maxRepeats {
-		d.repeats[said] = struct{}{}
+		d.repeats[deny] = struct{}{}
 	}
 	d.mu.Unlock()
-	d.tellers.tell(others, said)
+	d.fanout.send(others, deny)
 	select {
 	case d.wake <- struct{}{}:
 	default:
 	}
-	return said
+	return deny
 }
 
 // add puts handles into the set until the bound is reached. A request's own handles are taken in any case: it
-// comes from somebody who may say stop.
+// comes from an authorized caller.
 func (d *denials) add(handles []identity.Handle) {
 	expires := identity.InstantOf(d.wall().Add(max(provisionalFor, 2*d.lease())))
 	entries := make([]revocation.Entry, len(handles))
@@ -134,8 +134,8 @@ func (d *denials) add(handles []identity.Handle) {
 	d.provisional.Add(int64(d.journal.Deny(entries...)))
 }
 
-// heard takes what another node denies. The error says that it was not taken.
-func (d *denials) heard(payload []byte, by prometheus.Counter) error {
+// receive takes what another node denies. The error says that it was not taken.
+func (d *denials) receive(payload []byte, by prometheus.Counter) error {
 	handles, err := decodeHandles(payload)
 	if err != nil {
 		d.metrics.malformed.Inc()
@@ -154,19 +154,19 @@ var errTooManyProvisional = errors.New("too many handles are denied and not comm
 
 // onDeny is cluster.Options.OnDeny. What is not taken is counted, and comes again by the log.
 func (d *denials) onDeny(origin string, payload []byte) {
-	if err := d.heard(payload, d.metrics.gossip); err != nil {
+	if err := d.receive(payload, d.metrics.gossip); err != nil {
 		d.logger.Debug("a gossiped deny was not taken", "from", origin, "error", err)
 	}
 }
 
-// serveDeny is the receiving end of a told deny. The answer says that the handles are in this node's set.
+// serveDeny is the receiving end of a deny by call. The answer confirms that the handles are in this node's set.
 func (d *denials) serveDeny(_ context.Context, _ cluster.Member, payload []byte) ([]byte, error) {
-	return nil, d.heard(payload, d.metrics.told)
+	return nil, d.receive(payload, d.metrics.call)
 }
 
 // run gossips, repeats and forgets until ctx ends.
 func (d *denials) run(ctx context.Context) error {
-	defer d.tellers.stop()
+	defer d.fanout.stop()
 	round, sweep := time.NewTicker(denyRound), time.NewTicker(sweepEvery)
 	defer round.Stop()
 	defer sweep.Stop()
@@ -199,7 +199,7 @@ func (d *denials) gossip() {
 		payload, taken := encodeHandles(handles, cluster.MaxDenyPayload)
 		handles = handles[taken:]
 		if err := d.carrier.Deny(payload); err != nil {
-			d.logger.Debug("gossiping a deny", "error", err) // it is repeated, told by call, and committed
+			d.logger.Debug("gossiping a deny", "error", err) // it is repeated, sent by call, and committed
 		}
 	}
 }
@@ -209,15 +209,15 @@ func (d *denials) repeat() {
 	now := d.boot()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for said := range d.repeats {
-		switch due := said.due(); {
+	for deny := range d.repeats {
+		switch due := deny.due(); {
 		case due < 0:
-			delete(d.repeats, said)
+			delete(d.repeats, deny)
 		case now >= due:
-			said.times++
-			said.last = now
-			d.add(said.handles) // here it lasts as long as at the others
-			d.outbox = append(d.outbox, said.handles...)
+			deny.times++
+			deny.last = now
+			d.add(deny.handles) // here it lasts as long as at the others
+			d.outbox = append(d.outbox, deny.handles...)
 		}
 	}
 }
@@ -262,10 +262,10 @@ func (d *denied) expect(others int) {
 	}
 }
 
-func (d *denied) answer(heard bool, now time.Duration) {
+func (d *denied) answer(received bool, now time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if heard {
+	if received {
 		d.nodes++
 		d.latest = now - d.began
 	}

@@ -23,7 +23,7 @@ type carried struct {
 
 	mu       sync.Mutex
 	gossiped []identity.Handle
-	told     map[string][]identity.Handle
+	call     map[string][]identity.Handle
 	calls    int
 	silent   string // the member that does not answer
 }
@@ -53,7 +53,7 @@ func (c *carried) Call(ctx context.Context, member, _ string, body []byte) ([]by
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls++
-	c.told[member] = append(c.told[member], handles...)
+	c.call[member] = append(c.call[member], handles...)
 	return nil, err
 }
 
@@ -65,11 +65,11 @@ func (c *carried) gossipedTimes() int {
 
 func startDenials(t *testing.T, members ...string) (*denials, *carried) {
 	t.Helper()
-	c := &carried{members: members, told: make(map[string][]identity.Handle)}
+	c := &carried{members: members, call: make(map[string][]identity.Handle)}
 	d := newDenials(members[0], revocation.NewJournal(revocation.NewSet()), c, time.Now, func() time.Duration { return time.Second }, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 	began := time.Now()
 	d.boot = func() time.Duration { return time.Since(began) }
-	d.tellers.boot = d.boot
+	d.fanout.boot = d.boot
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- d.run(ctx) }()
@@ -84,29 +84,29 @@ func TestDenyIsFeltHereAtOnceAndTellsEveryMember(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d, c := startDenials(t, "n1", "n2", "n3")
 		handles := []identity.Handle{"agt_a#1", "ses_x"}
-		said := d.deny(handles)
+		deny := d.deny(handles)
 		require.True(t, d.set.Revoked("agt_a#1"))
-		nodes, of, _ := said.Wait(t.Context())
+		nodes, of, _ := deny.Wait(t.Context())
 		require.Equal(t, 3, nodes)
 		require.Equal(t, 3, of)
 		<-time.After(10 * time.Millisecond)
-		require.Equal(t, handles, c.told["n2"])
-		require.Equal(t, handles, c.told["n3"])
+		require.Equal(t, handles, c.call["n2"])
+		require.Equal(t, handles, c.call["n3"])
 		require.Equal(t, handles, c.gossiped)
-		said.Release()
+		deny.Release()
 	})
 }
 
 func TestDenyIsRepeatedUntilItsOutcomeIsKnown(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d, c := startDenials(t, "n1", "n2")
-		said := d.deny([]identity.Handle{"agt_a#1"})
+		deny := d.deny([]identity.Handle{"agt_a#1"})
 		<-time.After(time.Second)
 		require.Equal(t, 3, c.gossipedTimes(), "at once, and twice soon after: a datagram may be lost")
 		<-time.After(31 * time.Second)
 		require.Equal(t, 6, c.gossipedTimes(), "every ten seconds")
 		require.True(t, d.set.Revoked("agt_a#1"), "it lasts here as long as it is repeated")
-		said.Release()
+		deny.Release()
 		<-time.After(provisionalFor + repeatEvery + sweepEvery)
 		require.Equal(t, 6, c.gossipedTimes())
 		require.False(t, d.set.Revoked("agt_a#1"), "nothing has made it final")
@@ -118,12 +118,12 @@ func TestDenyDoesNotWaitForAMemberThatIsSilent(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d, c := startDenials(t, "n1", "n2", "n3")
 		c.silent = "n3"
-		said := d.deny([]identity.Handle{"ses_x"})
-		defer said.Release()
-		nodes, of, after := said.Wait(t.Context())
+		deny := d.deny([]identity.Handle{"ses_x"})
+		defer deny.Release()
+		nodes, of, after := deny.Wait(t.Context())
 		require.Equal(t, 2, nodes)
 		require.Equal(t, 3, of)
-		require.Less(t, after, tellTimeout)
+		require.Less(t, after, fanoutTimeout)
 	})
 }
 
@@ -138,7 +138,7 @@ func TestFloodOfDeniesCostsFewCallsAndLosesNone(t *testing.T) {
 		}
 		last.Wait(t.Context())
 		virtualtime.Wait()
-		require.Len(t, c.told["n2"], n)
+		require.Len(t, c.call["n2"], n)
 		require.Less(t, c.calls, n/10)
 		require.Equal(t, n, d.set.Len())
 	})

@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// tellTimeout bounds one call; who does not answer within it is told by gossip and by the log.
-	tellTimeout = 2 * time.Second
-	// tellBytes bounds one call: some thousands of handles, well below the bound of a call's body.
-	tellBytes = 128 << 10
-	// maxUntold bounds the denies that wait for one member that is slow to answer.
-	maxUntold = 1 << 14
+	// fanoutTimeout bounds one call. Gossip and the log reach a slower member.
+	fanoutTimeout = 2 * time.Second
+	// fanoutBytes bounds one call: some thousands of handles, well below the bound of a call's body.
+	fanoutBytes = 128 << 10
+	// maxUnsent bounds the denies that wait for one member that is slow to answer.
+	maxUnsent = 1 << 14
 )
 
 var errBadHandles = errors.New("malformed handles")
 
-// tellers tell members of denies by call. To each member at most one call is under way, and the next carries
+// denyFanout sends denies to members by call. To each member at most one call is under way, and the next carries
 // all that has gathered meanwhile, so that a flood costs as many calls as a member can answer.
-type tellers struct {
+type denyFanout struct {
 	carrier denyCarrier
 	boot    func() time.Duration
 	ctx     context.Context
@@ -33,62 +33,62 @@ type tellers struct {
 
 	mu      sync.Mutex
 	stopped bool
-	untold  map[string][]*denied // by member; a key is there while a call is under way
+	unsent  map[string][]*denied // by member; a key is there while a call is under way
 }
 
-func newTellers(carrier denyCarrier, boot func() time.Duration) *tellers {
-	t := &tellers{carrier: carrier, boot: boot, untold: make(map[string][]*denied)}
+func newDenyFanout(carrier denyCarrier, boot func() time.Duration) *denyFanout {
+	t := &denyFanout{carrier: carrier, boot: boot, unsent: make(map[string][]*denied)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
 
-func (t *tellers) tell(members []string, said *denied) {
+func (t *denyFanout) send(members []string, deny *denied) {
 	for _, id := range members {
 		t.mu.Lock()
-		waiting, busy := t.untold[id]
-		accepted := !t.stopped && len(waiting) < maxUntold
+		waiting, busy := t.unsent[id]
+		accepted := !t.stopped && len(waiting) < maxUnsent
 		if accepted {
-			t.untold[id] = append(waiting, said)
+			t.unsent[id] = append(waiting, deny)
 			if !busy {
 				t.running.Go(func() { t.run(id) })
 			}
 		}
 		t.mu.Unlock()
 		if !accepted {
-			said.answer(false, t.boot())
+			deny.answer(false, t.boot())
 		}
 	}
 }
 
-// run tells one member until nothing is left to tell.
-func (t *tellers) run(id string) {
+// run sends to one member until its queue is empty.
+func (t *denyFanout) run(id string) {
 	for {
 		t.mu.Lock()
-		batch := t.untold[id]
+		batch := t.unsent[id]
 		if len(batch) == 0 {
-			delete(t.untold, id)
+			delete(t.unsent, id)
 			t.mu.Unlock()
 			return
 		}
-		t.untold[id] = []*denied{} // a key, as a call is under way
+		t.unsent[id] = []*denied{} // a key, as a call is under way
 		t.mu.Unlock()
-		heard := t.call(id, batch) == nil
+		received := t.call(id, batch) == nil
 		now := t.boot()
-		for _, said := range batch {
-			said.answer(heard, now)
+		for _, deny := range batch {
+			deny.answer(received, now)
 		}
 	}
 }
 
-func (t *tellers) call(id string, batch []*denied) error {
+func (t *denyFanout) call(id string, batch []*denied) error {
 	var handles []identity.Handle
-	for _, said := range batch {
-		handles = append(handles, said.handles...)
+	for _, deny := range batch {
+		handles = append(handles, deny.handles...)
 	}
 	for len(handles) > 0 {
-		payload, taken := encodeHandles(handles, tellBytes)
+		payload, taken := encodeHandles(handles, fanoutBytes)
 		handles = handles[taken:]
-		ctx, cancel := context.WithTimeout(t.ctx, tellTimeout)
+		ctx, cancel := context.WithTimeout(t.ctx, fanoutTimeout)
 		_, err := t.carrier.Call(ctx, id, methodDeny, payload)
 		cancel()
 		if err != nil {
@@ -98,7 +98,7 @@ func (t *tellers) call(id string, batch []*denied) error {
 	return nil
 }
 
-func (t *tellers) stop() {
+func (t *denyFanout) stop() {
 	t.mu.Lock()
 	t.stopped = true
 	t.mu.Unlock()

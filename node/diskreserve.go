@@ -68,7 +68,7 @@ func (d *diskReserve) expose(r prometheus.Registerer) {
 	}, func() float64 { return float64(d.free.Load()) })
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "deputy_disk_reserve_state",
-		Help: "0: there is room; 1: below the reserve, so this node refuses ordinary writes and does not want to lead; 2: below a quarter of it, the process ends.",
+		Help: "0: enough space; 1: below the reserve, so this node refuses ordinary writes and does not want to lead; 2: below a quarter of it, the process ends.",
 	}, func() float64 { return float64(d.state.Load()) })
 }
 
@@ -89,12 +89,12 @@ func (d *diskReserve) look() error {
 	d.state.Store(int32(now))
 	switch {
 	case now == diskCritical:
-		return fmt.Errorf("%s has %d MiB free, less than a quarter of disk.reserve_mib (%d): the node ends before a write of its log can fail; make room and start it again",
+		return fmt.Errorf("%s has %d MiB free, less than a quarter of disk.reserve_mib (%d): the node ends before a write of its log can fail; free some space and start it again",
 			d.path, free/mebibyte, d.reserve/mebibyte)
 	case now == diskLow && before != diskLow:
-		d.logger.Error("the disk is nearly full: ordinary writes are refused until there is room", "free_mib", free/mebibyte, "reserve_mib", d.reserve/mebibyte)
+		d.logger.Error("the disk is nearly full: ordinary writes are refused until there is space", "free_mib", free/mebibyte, "reserve_mib", d.reserve/mebibyte)
 	case now == diskAmple && before == diskLow:
-		d.logger.Info("the disk has room again", "free_mib", free/mebibyte)
+		d.logger.Info("the disk has space again", "free_mib", free/mebibyte)
 	}
 	return nil
 }
@@ -118,16 +118,16 @@ func (d *diskReserve) judge(free uint64, before diskState) diskState {
 // run watches the disk until ctx ends or it is critical.
 func (d *diskReserve) run(ctx context.Context) error { return every(ctx, diskPoll, d.look) }
 
-// admit refuses a command that the disk has no room for.
+// admit refuses a command that the disk has no space for.
 func (d *diskReserve) admit(b fsm.Body) error {
 	if !d.isLow() || isUrgent(b) {
 		return nil
 	}
 	return identity.Errorf(identity.CodeDiskFull, "the leader's disk is nearly full; only what stops or removes something is written").
-		WithHint("make room on that machine, or hand leadership to a node with more: deputy cluster transfer-leadership")
+		WithHint("free some space on that machine, or hand leadership to a node with more: deputy cluster transfer-leadership")
 }
 
-// isUrgent reports whether a command stops something, makes room, or is one that the cluster lives by. None of
+// isUrgent reports whether a command stops something, frees space, or is one that the cluster lives by. None of
 // them is large, and their number is bounded by what there is to stop.
 func isUrgent(b fsm.Body) bool {
 	switch b := b.(type) {
@@ -156,8 +156,8 @@ func isUrgent(b fsm.Body) bool {
 	return false
 }
 
-// room is how much may be written before the reserve is touched.
-func (d *diskReserve) room() int64 {
+// available is how much may be written before the reserve is touched.
+func (d *diskReserve) available() int64 {
 	free := d.free.Load()
 	switch {
 	case d.unknown.Load():

@@ -41,7 +41,7 @@ func TestDiskReserveTellsHowMuchOfItIsLeft(t *testing.T) {
 
 	err := at(63)
 	require.ErrorContains(t, err, "/data has 63 MiB free")
-	require.ErrorContains(t, err, "make room")
+	require.ErrorContains(t, err, "free some space")
 }
 
 func TestWithoutADiskReserveNothingIsRefused(t *testing.T) {
@@ -55,11 +55,11 @@ func TestRoomOnTheDiskEndsAtTheReserve(t *testing.T) {
 	d := newDiskReserve("/data", 1, func(string) (uint64, error) { return free, broken }, slog.New(slog.DiscardHandler))
 	for free, want := range map[uint64]int64{0: 0, mebibyte: 0, mebibyte + 5: 5, math.MaxUint64: math.MaxInt64} {
 		d.free.Store(free)
-		require.Equal(t, want, d.room())
+		require.Equal(t, want, d.available())
 	}
 	broken = errors.New("not known")
 	require.NoError(t, d.look())
-	require.Equal(t, int64(math.MaxInt64), d.room())
+	require.Equal(t, int64(math.MaxInt64), d.available())
 }
 
 // The last of the disk is for what stops something.

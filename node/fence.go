@@ -32,7 +32,7 @@ func (f *fence) entries() []revocation.Entry {
 	return entries
 }
 
-// newFences wires the leader's side: whom to ask, and how long each may still speak if it does not answer.
+// newFences wires the leader's side: which members to ask, and how long a silent one may still hold a lease.
 func (n *Node) newFences() *cluster.Fences {
 	return cluster.NewFences(cluster.FenceOptions{
 		Self: n.id,
@@ -100,7 +100,7 @@ func (n *Node) Fence(ctx context.Context, index uint64, entries []revocation.Ent
 // by the state before the index.
 //
 // The entries alone would not do for that, although they are in the set at once: an earlier change to the same
-// agent may be committed, and acknowledged to somebody else, and not be applied here yet.
+// agent may be committed, and acknowledged to another client, and not be applied here yet.
 func (n *Node) serveFence(ctx context.Context, _ cluster.Member, f fence) (raw, error) {
 	n.journal.Deny(f.entries()...) // final: they are committed, or there would be no fence
 	if n.lease.Surrendered() {

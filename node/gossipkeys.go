@@ -17,7 +17,7 @@ import (
 
 const (
 	// gossipStepWait is how long a step of a rotation waits for a member that does not answer. Who comes back later
-	// has learnt the keys from the log before anybody hears it gossip.
+	// has learnt the keys from the log before it gossips.
 	gossipStepWait = time.Minute
 	// gossipAsk bounds one question whether a member uses the keys.
 	gossipAsk = 5 * time.Second
@@ -27,17 +27,17 @@ const (
 	gossipKeyBytes = 32 // AES-256
 )
 
-// gossipRotation replaces the key that gossip is encrypted with, in steps that leave nobody deaf. From [old]:
+// gossipRotation replaces the key that gossip is encrypted with, in steps that every member can follow. From [old]:
 //
 //	[old new]  every member can read what is encrypted with the new key, and none writes it
 //	[new old]  every member writes it; what is under way with the old one is still read
-//	[new]      whoever knows only the old key is a stranger
+//	[new]      a node with only the old key is shut out
 //
 // Each step is committed once every member has applied the one before and put it into its keyring.
 //
-// A leader that finds two keys can't tell which of them is the new one. But once every member uses that list, all
+// A leader that finds two keys does not know which is the new one. But once every member uses that list, all
 // of them write with the first, so the other may go whichever it is: the leader lists the first and a fresh key,
-// and goes on from there. So a rotation ends with a key that is younger than the wish for it, however many leaders
+// and goes on from there. So a rotation ends with a key that is younger than the request, however many leaders
 // it takes, and no list has to be remembered.
 type gossipRotation struct {
 	mu   sync.Mutex
@@ -46,7 +46,7 @@ type gossipRotation struct {
 }
 
 // RotateGossip begins to replace the gossip key; it runs at the leader. While a rotation is under way it has that
-// one begin again, so that the key it ends with was not known to anybody who has left meanwhile.
+// one begin again, so that the key it ends with was not known to a member that has left meanwhile.
 func (n *Node) RotateGossip(ctx context.Context, by string) (uint64, error) {
 	term, leads := n.cluster.LeadsIn()
 	if !leads || !n.proposer.IsLeader() {
@@ -126,7 +126,7 @@ func (n *Node) advanceGossip(ctx context.Context, keys [][]byte, term uint64) er
 func sameKeys(a, b [][]byte) bool { return slices.EqualFunc(a, b, bytes.Equal) }
 
 // awaitGossipKeys returns once every member uses the keys as of index. Those that do not answer for long are
-// passed over: they gossip with nobody until they have caught up.
+// passed over: they cannot gossip until they have caught up.
 func (n *Node) awaitGossipKeys(ctx context.Context, index uint64) {
 	wait := cmp.Or(n.o.GossipStepWait, gossipStepWait)
 	failures := gather(ctx, n, wait, wait, func(ctx context.Context, member string) error {

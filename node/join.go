@@ -98,7 +98,7 @@ func (n *Node) admit(ctx context.Context, request joinRequest) (joinAnswer, erro
 		return joinAnswer{}, err
 	}
 	hash := identity.HashSecret(request.Secret)
-	// A stranger with a made-up secret must not get to write to the log, not even a refusal.
+	// An unknown node with a made-up secret must not get to write to the log, not even a refusal.
 	if _, ok := n.fsm.View().JoinTokenByHash(hash[:]); !ok {
 		return joinAnswer{}, identity.Errorf(identity.CodeJoinTokenInvalid, "the join token is not one of this cluster's").
 			WithHint("make a new one on a member: deputy cluster join-token")

@@ -81,7 +81,7 @@ type joinRequest struct {
 	From string `json:"from,omitempty"`
 }
 
-// joinAnswer tells a new node what it can't know before its log has been replayed.
+// joinAnswer gives a new node what it can't know before its log has been replayed.
 type joinAnswer struct {
 	Error      *identity.Error   `json:"error,omitempty"`
 	Index      uint64            `json:"index"` // of the admission; the node is in once it applied that
@@ -115,7 +115,7 @@ func (a *joinAnswer) peers() cluster.Peers {
 	return peers
 }
 
-// JoinToken spells what a new node joins with. This node comes first: whoever asked for the token could reach it.
+// JoinToken spells what a new node joins with. This node comes first: the caller could reach it.
 func (n *Node) JoinToken(secret string) (string, error) {
 	view := n.fsm.View()
 	token := JoinToken{Cluster: view.Settings().ClusterID, Secret: secret}

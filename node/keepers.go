@@ -11,7 +11,7 @@ import (
 
 // Keepers are the members that remember which client assertions were used. Any two majorities of them have a member in
 // common, which knows of an earlier use. They follow from the replicated table of members, so that every node that holds
-// a lease asks the same ones, but for what has changed within that lease.
+// a lease asks the same ones, except for what has changed within that lease.
 const (
 	// mostKeepers bear the loss of two, like the votes of the log. More would cost more calls for each assertion.
 	mostKeepers = 5
@@ -24,7 +24,7 @@ const (
 // keeper is a member that remembers.
 type keeper struct {
 	id      string
-	removed identity.Instant // since when nobody can ask it
+	removed identity.Instant // zero while it is a member
 }
 
 // tenure is a set of keepers and the end of its time.
@@ -90,7 +90,7 @@ func (o *oneTime) tenuresFor(issued identity.Instant) []tenure {
 	return stillAsked(known.list, issued, view)
 }
 
-// stillAsked leaves out the sets that nobody asked any more when the assertion was made. The client's clock may run ahead
+// stillAsked leaves out the sets that no node asked any more when the assertion was made. The client's clock may run ahead
 // by Skew, and a node may know of a change only as late as its lease ends.
 func stillAsked(list []tenure, issued identity.Instant, view memberTable) []tenure {
 	from := issued.Add(-proofs.Skew - view.LeaseBound() - admissionWait)

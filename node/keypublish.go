@@ -15,7 +15,7 @@ import (
 // publishWait bounds how long a node waits for the others to apply its key before it tries again.
 const publishWait = 10 * time.Second
 
-// awaitMembers returns once every node that may speak has applied index. A member that can't be asked may still
+// awaitMembers returns once every node with a lease has applied index. A member that can't be asked may still
 // hold a lease from before: then that much time has to pass as well. One that is in the table but no longer in
 // the Raft configuration is half removed and will never apply anything.
 func (n *Node) awaitMembers(ctx context.Context, index uint64) error {

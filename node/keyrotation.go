@@ -14,7 +14,7 @@ import (
 )
 
 // RotateKey has a node, or every node where id is empty, make a new token key; it runs at the leader. The node sees
-// the wish in the log and serves it when it can: see tokenKeys.
+// the request in the log and serves it when it can: see tokenKeys.
 func (n *Node) RotateKey(ctx context.Context, id, by string) (index uint64, err error) {
 	ids := []string{id}
 	if id == "" {
@@ -25,7 +25,7 @@ func (n *Node) RotateKey(ctx context.Context, id, by string) (index uint64, err 
 			return 0, err
 		}
 	}
-	n.logger.Info("new token keys are wished for", "members", ids, "by", by, "index", index)
+	n.logger.Info("new token keys requested", "members", ids, "by", by, "index", index)
 	return index, nil
 }
 
@@ -67,7 +67,7 @@ func (n *Node) keyFacts(alg identity.SigningAlg) keyFacts {
 		}
 	}
 	if m, ok := view.Member(n.id); ok {
-		f.wish = m.RotateKey
+		f.requested = m.RotateKey
 	}
 	f.revoked = func(kid string) (index uint64, committed, denied bool) {
 		handle := identity.KeyHandle(kid)
@@ -79,8 +79,7 @@ func (n *Node) keyFacts(alg identity.SigningAlg) keyFacts {
 	return f
 }
 
-// beginSigning returns once this node has token keys that sign: nobody is asked about a token whose key it has
-// not heard of.
+// beginSigning returns once this node has token keys that sign: no member ever receives a token with an unknown key.
 func (n *Node) beginSigning(ctx context.Context) error {
 	return n.retry(ctx, "publishing the token keys", func(ctx context.Context) error {
 		var all errgroup.Group // each key may have to wait for the lease of a dead member
@@ -100,7 +99,7 @@ func (n *Node) beginSigning(ctx context.Context) error {
 	})
 }
 
-// rotateKeys replaces a token key when its time has come, it is wished for, or it was revoked.
+// rotateKeys replaces a token key when its time has come, it is requested, or it was revoked.
 func (n *Node) rotateKeys(ctx context.Context) error {
 	var failed time.Time // when the last step went wrong
 	failures := 0

@@ -32,8 +32,8 @@ func (n *Node) DrainMember(ctx context.Context, id, by string, draining bool) (*
 	return member, index, nil
 }
 
-// reluctance says why this node should not lead while another could, or "".
-func (n *Node) reluctance() string {
+// whyNotLead says why this node should not lead while another could, or "".
+func (n *Node) whyNotLead() string {
 	if m, ok := n.fsm.View().Member(n.id); ok {
 		switch {
 		case !m.Barred.IsZero():
@@ -54,9 +54,9 @@ func (n *Node) yieldLeadership(ctx context.Context) error {
 		if !n.cluster.IsLeader() {
 			return nil
 		}
-		why := n.reluctance()
+		why := n.whyNotLead()
 		if why == "" && n.proposer.clock.Wrong() {
-			// Only of a leader it is sure that the wrong clock is its own, so no heir is refused for this.
+			// Only of a leader it is sure that the wrong clock is its own, so no successor is refused for this.
 			why = "its clock is wrong"
 		}
 		if why != "" {
@@ -68,7 +68,7 @@ func (n *Node) yieldLeadership(ctx context.Context) error {
 
 // yieldOnce offers leadership to the voters that could take it, the furthest first.
 func (n *Node) yieldOnce(ctx context.Context, why string) {
-	for _, id := range n.heirs() {
+	for _, id := range n.successors() {
 		ask, cancel := context.WithTimeout(ctx, yieldAsk)
 		_, err := n.rpc.mayLead.call(ask, id, nil)
 		cancel()
@@ -87,8 +87,8 @@ func (n *Node) yieldOnce(ctx context.Context, why string) {
 	}
 }
 
-// heirs are the voters that leadership could go to.
-func (n *Node) heirs() []string {
+// successors are the voters that leadership could go to.
+func (n *Node) successors() []string {
 	view := n.fsm.View()
 	servers := slices.DeleteFunc(n.cluster.Servers(), func(server cluster.Server) bool {
 		m, ok := view.Member(server.ID)
@@ -105,7 +105,7 @@ func (n *Node) heirs() []string {
 
 // serveMayLead answers the leader that wants to hand over; the error says why not to this node.
 func (n *Node) serveMayLead(context.Context, cluster.Member, []byte) ([]byte, error) {
-	if why := n.reluctance(); why != "" {
+	if why := n.whyNotLead(); why != "" {
 		return nil, errors.New("not to this node: " + why)
 	}
 	return nil, nil
@@ -114,7 +114,7 @@ func (n *Node) serveMayLead(context.Context, cluster.Member, []byte) ([]byte, er
 // TransferLeadership hands over to a voter, or to the one furthest along where to is empty.
 func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	if len(n.otherVoters()) == 0 {
-		return identity.Errorf(identity.CodeConflict, "no other member has a vote, so nobody could lead").
+		return identity.Errorf(identity.CodeConflict, "no other member has a vote, so no other member can lead").
 			WithHint("join more nodes, or wait until `deputy cluster members` shows another voter")
 	}
 	err := n.cluster.TransferLeadership(ctx, to)

@@ -71,7 +71,7 @@ func (n *Node) exposeLease() {
 	factory := promauto.With(n.o.Registerer)
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "deputy_lease_remaining_seconds",
-		Help: "How long this node may still speak without another lease round; 0: it answers not-fresh.",
+		Help: "How long this node may still answer without another lease round; 0: it answers not-fresh.",
 	}, func() float64 { return n.lease.Remaining().Seconds() })
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "deputy_lease_age_seconds",
@@ -80,7 +80,7 @@ func (n *Node) exposeLease() {
 	for _, reason := range cluster.LeaseLosses() {
 		factory.NewGaugeFunc(prometheus.GaugeOpts{
 			Name:        "deputy_lease_missing",
-			Help:        "1 while this node holds no lease, for the reason that the label says.",
+			Help:        "1 while this node holds no lease, for the reason in the label.",
 			ConstLabels: prometheus.Labels{"reason": reason},
 		}, func() float64 {
 			state := n.lease.State()

@@ -41,8 +41,8 @@ type oneTime struct {
 	now    func() identity.Instant
 	call   func(ctx context.Context, member, method string, body []byte) ([]byte, error)
 
-	tenures atomic.Pointer[knownTenures]
-	lines   sync.Map // member → *useLine
+	tenures  atomic.Pointer[knownTenures]
+	batchers sync.Map // member → *useBatcher
 }
 
 func (n *Node) newOneTime() *oneTime {
@@ -78,7 +78,7 @@ func (o *oneTime) Use(u proofs.Use, now identity.Instant) proofs.Verdict {
 	}
 	u.Nonce = strings.Clone(u.Nonce) // it shares the memory of the whole proof, and may wait for long
 	answers := make(chan answer, 1)
-	o.line(node).ask(question{u, answers})
+	o.batcher(node).ask(question{u, answers})
 	timeout := time.NewTimer(useWait)
 	defer timeout.Stop()
 	select {
@@ -124,7 +124,7 @@ func (o *oneTime) collect(b *ballot, u proofs.Use, others []string) proofs.Verdi
 	turn, asked := int(u.Key[0]), 0 // each has its share
 	ask := func(n int) {
 		for ; asked < n; asked++ {
-			o.line(others[(turn+asked)%len(others)]).ask(question{u, answers})
+			o.batcher(others[(turn+asked)%len(others)]).ask(question{u, answers})
 		}
 	}
 	ask(min(b.missing(), len(others)))
@@ -156,12 +156,12 @@ func (o *oneTime) collect(b *ballot, u proofs.Use, others []string) proofs.Verdi
 	return b.with(older)
 }
 
-func (o *oneTime) line(member string) *useLine {
-	if l, ok := o.lines.Load(member); ok {
-		return l.(*useLine)
+func (o *oneTime) batcher(member string) *useBatcher {
+	if l, ok := o.batchers.Load(member); ok {
+		return l.(*useBatcher)
 	}
-	l, _ := o.lines.LoadOrStore(member, &useLine{member: member, call: o.call})
-	return l.(*useLine)
+	l, _ := o.batchers.LoadOrStore(member, &useBatcher{member: member, call: o.call})
+	return l.(*useBatcher)
 }
 
 // serve answers another member for this node's memory.

@@ -47,7 +47,7 @@ type pendingStop struct {
 	Handles []identity.Handle `json:"handles"`
 	Command []byte            `json:"command"`
 
-	said *denied
+	denied *denied
 }
 
 // openPending reads what an earlier process left, and denies it at once.
@@ -72,7 +72,7 @@ func openPending(dir string, deny func([]identity.Handle) *denied, commit func(c
 		if err != nil {
 			return nil, fmt.Errorf("reading the pending revocation %s: %w; a revocation that was acknowledged must not be lost: restore the file, or move it away and revoke again", path, err)
 		}
-		stop.said = deny(stop.Handles)
+		stop.denied = deny(stop.Handles)
 		p.held[id] = stop
 	}
 	return p, nil
@@ -123,7 +123,7 @@ func (p *pendingStops) Keep(c fsm.Command, handles []identity.Handle) error {
 	if err := privatefile.Replace(p.path(c.ID), privatefile.SumJSON(text)); err != nil {
 		return err
 	}
-	stop.said = p.deny(handles)
+	stop.denied = p.deny(handles)
 	p.held[c.ID] = stop
 	p.logger.Warn("a revocation waits for a majority", "handles", handles, "by", c.By)
 	select {
@@ -185,7 +185,7 @@ func (p *pendingStops) settle(ctx context.Context) {
 			p.logger.Error("forgetting a pending revocation", "error", err)
 			continue
 		}
-		stop.said.Release()
+		stop.denied.Release()
 	}
 }
 
@@ -236,7 +236,7 @@ func (n *Node) settlePending(ctx context.Context, command []byte) error {
 	return nil
 }
 
-// serveSettle is the leader's side. The node that has kept the revocation vouches for who asked: members are
+// serveSettle is the leader's side. The node that has kept the revocation has authenticated the caller: members are
 // trusted not to lie, and all that can be had this way is that something stops.
 func (n *Node) serveSettle(ctx context.Context, _ cluster.Member, command raw) (settleAnswer, error) {
 	var answer settleAnswer

@@ -16,8 +16,8 @@ import (
 type proposer struct {
 	cluster *cluster.Node
 	clock   *cluster.ClockGuard
-	leads   func(term uint64)    // told once the first commit of a term in which this node leads has been seen
-	admit   func(fsm.Body) error // refuses what the disk has no room for
+	leads   func(term uint64)    // called once the first commit of a term in which this node leads has been seen
+	admit   func(fsm.Body) error // refuses what the disk has no space for
 	view    func() *fsm.View
 
 	settled  atomic.Uint64 // the term in which this node leads and has applied all that came before
@@ -53,7 +53,7 @@ func (p *proposer) Propose(ctx context.Context, c fsm.Command) (_ fsm.Result, er
 	return result, nil
 }
 
-// termsOf is in what company a command may travel. What is not known here to bear any has an entry of its own.
+// termsOf decides how a command is batched. A command has its own entry unless fsm lets it share one.
 func termsOf(b fsm.Body) cluster.Terms {
 	object, shares := fsm.Shares(b)
 	return cluster.Terms{Urgent: fsm.Urgent(b), Alone: !shares, Object: object}
@@ -106,7 +106,7 @@ func (p *proposer) Forward(ctx context.Context, request []byte) ([]byte, error) 
 const deposedEvery = 250 * time.Millisecond
 
 // whileLed returns a context that ends when this node follows another leader than now. A leader that hangs holds
-// its connections open, and would hold up whoever waits for its answer for as long as they are ready to wait.
+// its connections open, and would block its callers until their deadlines.
 func (p *proposer) whileLed(ctx context.Context) (_ context.Context, release func()) {
 	asked, known := p.cluster.Leader()
 	if !known {
@@ -151,9 +151,8 @@ func (p *proposer) apply(ctx context.Context, c fsm.Command) (fsm.Result, error)
 
 // proposalError is clusterError for a command that was to be proposed at this node, which leads or does not.
 //
-// Whose time ran out while the command waited for its turn, at a node that still leads, waited for no leader but for the
-// commands before it. Not so what stops something, which is kept where no leader is to be had, and what stands alone, such
-// as the admission of a node, which goes on asking until there is one: neither is refused for a crowd that may be gone.
+// A timeout in the queue of a node that still leads means overload. Stops and lone commands get no-leader instead: on that
+// code a stop is kept as pending, and a joining node tries again.
 func proposalError(err error, terms cluster.Terms, leads bool) error {
 	if errors.Is(err, cluster.ErrTimeout) && leads && !terms.Urgent && !terms.Alone {
 		return overloaded(err)

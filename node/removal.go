@@ -12,13 +12,13 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// RemoveMember takes a node out for good, in steps of which each may be repeated, so that a removal that was
+// RemoveMember takes a node out for good, in repeatable steps, so that a removal that was
 // broken off goes on when it is asked for again:
 //
 //  1. "no more leases" is committed: no tick after that makes the node fresh, and it publishes no more keys;
 //  2. where its keys may be in wrong hands, whatever they signed is revoked;
-//  3. its right to speak ends: it gives its lease up, or the lease runs out. Only who is a member holds a lease,
-//     so a fence needs to ask nobody else;
+//  3. it gives its lease up, or the lease runs out. Only a member holds a lease,
+//     so a fence needs to ask only members;
 //  4. it leaves the Raft configuration, then the member table, which ends its connections;
 //  5. the gossip key that it knows is replaced.
 //
@@ -96,7 +96,7 @@ func (n *Node) stepAside(ctx context.Context) error {
 		return identity.Errorf(identity.CodeQuorumAtRisk, "%s is the only voter and can't be removed", n.id).
 			WithHint("join more nodes first, and wait until `deputy cluster members` shows another voter")
 	}
-	// Where nobody took it in time, nothing has been removed, and the repeated request begins here again.
+	// If no voter took it in time, nothing has been removed, and the repeated request begins here again.
 	if err := n.cluster.TransferLeadership(ctx, ""); err != nil && !errors.Is(err, cluster.ErrNotHandedOver) {
 		return clusterError(err)
 	}
@@ -140,10 +140,10 @@ func removalError(id string, err error) error {
 	return clusterError(err)
 }
 
-// removalWait bounds how long a removal waits for the end of the node's right to speak, beyond the lease itself.
+// removalWait bounds how long a removal waits for the node's fence, beyond the lease itself.
 const removalWait = 5 * time.Second
 
-// silence returns once a member may speak no more: it has given its lease up, or the lease has run out.
+// silence returns once a member answers no more: it has given its lease up, or the lease has run out.
 func (n *Node) silence(ctx context.Context, id string, index uint64) error {
 	bound := n.fsm.View().LeaseBound()
 	ctx, cancel := context.WithTimeout(ctx, bound+cluster.LeaseDrift(bound)+removalWait)

@@ -91,6 +91,6 @@ func (t *auditTrail) checkReserve(kind audit.Kind) error {
 	return nil
 }
 
-var errDiskReserve = errors.New("the disk is nearly full, and what is left is for what stops something: make room on this machine")
+var errDiskReserve = errors.New("the disk is nearly full, and the rest is reserved for revocations: free some space on this machine")
 
 func (d *diskReserve) isLow() bool { return diskState(d.state.Load()) != diskAmple }

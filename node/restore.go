@@ -21,7 +21,7 @@ const (
 	// log, and in the next snapshot.
 	restoreCopies = 3
 
-	// importTries bounds the attempts at one part that the log has no room for at the moment.
+	// importTries bounds the attempts at one part that the log has no space for at the moment.
 	importTries = 60
 	importPause = 500 * time.Millisecond
 
@@ -51,7 +51,7 @@ func (n *Node) Restore(ctx context.Context, by string, backup io.Reader, size in
 	info, err := readSpool(spool, fsm.InspectBackup)
 	if err != nil {
 		return fsm.BackupInfo{}, identity.Errorf(identity.CodeInvalid, "the backup can't be restored, and nothing of it was: %w", err).
-			WithHint("`deputy cluster snapshot inspect FILE` says what a file holds")
+			WithHint("`deputy cluster snapshot inspect FILE` shows what a file holds")
 	}
 	if have := n.fsm.View().Format(); info.Format > have {
 		return fsm.BackupInfo{}, fsm.UpgradeUnderWay(have, info.Format)
@@ -71,9 +71,9 @@ func (n *Node) Restore(ctx context.Context, by string, backup io.Reader, size in
 
 // spool keeps an upload in a file of its own, mode 0600, as it is read twice.
 func (n *Node) spool(ctx context.Context, backup io.Reader, size int64) (_ *os.File, err error) {
-	most := n.disk.room() / restoreCopies
+	most := n.disk.available() / restoreCopies
 	if size > most {
-		return nil, noRoomToRestore(size, most)
+		return nil, noSpaceToRestore(size, most)
 	}
 	file, err := os.CreateTemp(n.o.Cluster.DataDir, spoolPattern)
 	if err != nil {
@@ -90,16 +90,16 @@ func (n *Node) spool(ctx context.Context, backup io.Reader, size int64) (_ *os.F
 		return nil, identity.Errorf(identity.CodeInvalid, "the backup could not be read to its end; nothing of it was restored").
 			WithHint("send it again").WithCause(err)
 	case copied > most:
-		return nil, noRoomToRestore(copied, most)
+		return nil, noSpaceToRestore(copied, most)
 	case size >= 0 && copied != size:
-		return nil, identity.Errorf(identity.CodeInvalid, "the backup has %d bytes, of which %d arrived; nothing of it was restored", size, copied).
+		return nil, identity.Errorf(identity.CodeInvalid, "the backup has %d bytes, but %d arrived; nothing of it was restored", size, copied).
 			WithHint("send it again")
 	}
 	return file, nil
 }
 
-func noRoomToRestore(size, most int64) error {
-	return identity.Errorf(identity.CodeDiskFull, "the backup has at least %d bytes, and the leader's disk has room to restore %d", size, most).
+func noSpaceToRestore(size, most int64) error {
+	return identity.Errorf(identity.CodeDiskFull, "the backup has at least %d bytes, and the leader's disk has space to restore %d", size, most).
 		WithHint("a restore takes %d times the size of its backup beside disk.reserve_mib: give the leader a larger disk, or hand leadership to a node that has one", restoreCopies)
 }
 

@@ -24,7 +24,7 @@ const (
 	sessionsPurge = time.Minute
 )
 
-// startedSessions are the sessions of the cluster, of which this node remembers its own.
+// startedSessions are the sessions of the cluster. This node remembers those that it started.
 type startedSessions struct {
 	n     *Node
 	index *sessions.Index
@@ -133,7 +133,7 @@ func (t *startedSessions) leftBehind() (nodes []api.SessionNode) {
 	}
 	for _, m := range view.AllMembers() {
 		if !m.Removed.IsZero() && keys[m.ID] {
-			nodes = append(nodes, api.SessionNode{ID: m.ID, Error: "it was removed from the cluster, and tokens of its may still be good"})
+			nodes = append(nodes, api.SessionNode{ID: m.ID, Error: "it was removed from the cluster, and its tokens may still be valid"})
 		}
 	}
 	return nodes
@@ -163,7 +163,7 @@ func (t *startedSessions) Find(ctx context.Context, id string) (session sessions
 		if a.Found != nil {
 			session, found = *a.Found, true
 			session.Node = member
-			cancel() // nobody else has it
+			cancel() // no other member has it
 		}
 	})
 	return session, found, asked

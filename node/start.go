@@ -39,8 +39,8 @@ func (n *Node) enter(ctx context.Context) error {
 			return nil
 		}
 		if known {
-			// What a crash may have left undone is done once there is a leader. Nobody waits for that: a node that is
-			// cut off says so to whoever asks.
+			// What a crash may have left undone is done once there is a leader. The start does not wait: a node that is
+			// cut off must be able to report that.
 			n.o.Go(n.finishBootstrap)
 			return nil
 		}

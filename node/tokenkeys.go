@@ -23,12 +23,12 @@ const nextSuffix = ".next"
 //
 //  1. the next key is made and stored beside the one in use;
 //  2. its public half is committed;
-//  3. every node that may speak has applied that;
+//  3. every node with a lease has applied that;
 //  4. it takes the place of the file of the key in use, by one rename, and signs from then on;
 //  5. its own file is deleted, and the key before it is retired: it verifies until its last token has ended.
 //
 // Nothing but the two files and the log remembers how far a rotation came. A key is replaced by schedule, of which
-// steps 1 and 2 are done at half its time so that verifiers elsewhere know it early; by wish; and at once where it
+// steps 1 and 2 are done at half its time so that verifiers elsewhere know it early; on request; and at once where it
 // was revoked, before which nothing is signed.
 type tokenKeys struct {
 	node   string
@@ -38,14 +38,14 @@ type tokenKeys struct {
 
 	facts   func() keyFacts
 	publish func(ctx context.Context, key identity.SigningKey) error // nil once committed and applied here
-	await   func(ctx context.Context, index uint64) error            // nil once every node that may speak has applied index
+	await   func(ctx context.Context, index uint64) error            // nil once every node with a lease has applied index
 	retire  func(ctx context.Context, kid string) error
 	use     func(*tokens.Signer) // signs from now on
 	suspend func()               // nothing signs until use
 
 	current atomic.Pointer[tokens.Signer]
 	inUse   atomic.Bool    // the current key signs
-	next    *tokens.Signer // of whoever calls step
+	next    *tokens.Signer // only step uses it
 }
 
 // keyFacts is what the replicated state says of a node's token keys at one moment.
@@ -54,7 +54,7 @@ type keyFacts struct {
 	time      identity.Instant
 	published map[string]identity.SigningKey // of this node and this algorithm, by kid
 	revoked   func(kid string) (index uint64, committed, denied bool)
-	wish      uint64        // index of the last wish for a new key
+	requested uint64        // index of the last request for a new key
 	period    time.Duration // of the schedule; 0: none
 }
 
@@ -143,7 +143,7 @@ func (f *keyFacts) unfit(s *tokens.Signer) string {
 
 // due reports whether the current key is to be replaced now, and whether the next is to be made known.
 func (k *tokenKeys) due(f keyFacts, current *tokens.Signer) (now, soon bool) {
-	if f.wish > current.Note().Made {
+	if f.requested > current.Note().Made {
 		return true, true
 	}
 	since := current.Note().Since
@@ -153,7 +153,7 @@ func (k *tokenKeys) due(f keyFacts, current *tokens.Signer) (now, soon bool) {
 	return f.time >= since.Add(f.period), f.time >= since.Add(f.period/2)
 }
 
-// begin has the current key sign, once everybody knows it.
+// begin has the current key sign, once every member knows it.
 func (k *tokenKeys) begin(ctx context.Context, f keyFacts, current *tokens.Signer) error {
 	if _, ok := f.published[current.KID()]; !ok {
 		if err := k.publish(ctx, current.SigningKey(k.node, f.time)); err != nil {
@@ -176,15 +176,15 @@ func (k *tokenKeys) begin(ctx context.Context, f keyFacts, current *tokens.Signe
 	return nil
 }
 
-// dropUnfitNext forgets a next key that must not be the one to follow: one that was made before the wish, or
-// before the key in use was revoked, may be known to whoever gave cause for either.
+// dropUnfitNext forgets a next key that must not be the one to follow: one that was made before the request, or
+// before the key in use was revoked, may have leaked too.
 func (k *tokenKeys) dropUnfitNext(f keyFacts, current *tokens.Signer) error {
 	if k.next == nil {
 		return nil
 	}
 	made := k.next.Note().Made
 	revoked, _, _ := f.revoked(current.KID())
-	if f.unfit(k.next) == "" && made >= revoked && (made >= f.wish || f.wish <= current.Note().Made) {
+	if f.unfit(k.next) == "" && made >= revoked && (made >= f.requested || f.requested <= current.Note().Made) {
 		return nil
 	}
 	k.logger.Info("a token key that was prepared is not used", "kid", k.next.KID())

@@ -25,7 +25,7 @@ type keyWorld struct {
 	everybody map[string]bool // kids that every node has applied
 	denied    map[string]bool
 	revoked   map[string]uint64
-	wish      uint64
+	requested uint64
 	period    time.Duration
 
 	crash map[string]bool // at the named effect the node dies, once
@@ -70,7 +70,7 @@ func (w *keyWorld) start() *tokenKeys {
 				copied[kid] = key
 			}
 			return keyFacts{
-				index: w.index, time: w.time, published: copied, wish: w.wish, period: w.period,
+				index: w.index, time: w.time, published: copied, requested: w.requested, period: w.period,
 				revoked: func(kid string) (uint64, bool, bool) {
 					index, committed := w.revoked[kid]
 					return index, committed, committed || w.denied[kid]
@@ -174,7 +174,7 @@ func TestWishForANewTokenKeyIsServedOnce(t *testing.T) {
 	k := w.run()
 	first := w.signing
 	w.index++
-	w.wish = w.index
+	w.requested = w.index
 
 	require.NoError(t, w.step(k))
 
@@ -205,7 +205,7 @@ func TestRotationGoesOnAfterACrashAtAnyStep(t *testing.T) {
 			w := newKeyWorld(t)
 			k := w.run()
 			w.index++
-			w.wish = w.index
+			w.requested = w.index
 			strike(w)
 			require.Error(t, w.step(k))
 			require.Empty(t, w.crash)
@@ -224,7 +224,7 @@ func TestStepThatFailsIsTriedAgainWithoutARestart(t *testing.T) {
 	w := newKeyWorld(t)
 	k := w.run()
 	w.index++
-	w.wish = w.index
+	w.requested = w.index
 	for _, effect := range []string{"publish", "await", "retire"} {
 		w.crash[effect] = true
 		require.Error(t, w.step(k))
@@ -286,7 +286,7 @@ func TestWishIsNotServedWithAKeyFromBeforeIt(t *testing.T) {
 	require.NoError(t, w.step(k))
 	prepared := k.next.KID()
 	w.index++
-	w.wish = w.index
+	w.requested = w.index
 
 	require.NoError(t, w.step(k))
 
@@ -379,7 +379,7 @@ func TestOldTokenKeyFileThatIsPutBackDoesNotSign(t *testing.T) {
 	old, err := os.ReadFile(w.path)
 	require.NoError(t, err)
 	w.index++
-	w.wish = w.index
+	w.requested = w.index
 	require.NoError(t, w.step(k))
 	require.NoError(t, os.WriteFile(w.path, old, 0o600))
 

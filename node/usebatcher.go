@@ -25,7 +25,7 @@ const (
 // question asks one member for what it remembers of a use.
 type question struct {
 	use     proofs.Use
-	answers chan<- answer // has room
+	answers chan<- answer // buffered
 }
 
 // answer is what that member says, proofs.Undecided where it says nothing.
@@ -49,8 +49,8 @@ func (w *wireUse) use() (u proofs.Use) {
 	return u
 }
 
-// useLine carries questions to one member.
-type useLine struct {
+// useBatcher carries questions to one member.
+type useBatcher struct {
 	member string
 	call   func(ctx context.Context, member, method string, body []byte) ([]byte, error)
 
@@ -59,8 +59,8 @@ type useLine struct {
 	calls   int
 }
 
-// ask has the question answered, now or later. It waits for nobody.
-func (l *useLine) ask(q question) {
+// ask has the question answered, now or later. It never blocks.
+func (l *useBatcher) ask(q question) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.waiting) == usesWaiting {
@@ -75,7 +75,7 @@ func (l *useLine) ask(q question) {
 }
 
 // carry makes calls until nothing waits.
-func (l *useLine) carry() {
+func (l *useBatcher) carry() {
 	for {
 		l.mu.Lock()
 		n := min(len(l.waiting), usesTogether)
@@ -98,7 +98,7 @@ func (l *useLine) carry() {
 	}
 }
 
-func (l *useLine) put(questions []question) ([]byte, error) {
+func (l *useBatcher) put(questions []question) ([]byte, error) {
 	uses := make([]wireUse, len(questions))
 	for i := range questions {
 		u := &questions[i].use

@@ -22,7 +22,7 @@ const (
 // freshFor is how long an answer may be used without asking again (RFC 9111 §4.2), within the bounds above. Of the
 // header fields only Cache-Control and Age count: Expires compares two clocks.
 func freshFor(h http.Header) time.Duration {
-	fresh, said := defaultFresh, false
+	fresh, declared := defaultFresh, false
 	for directive := range strings.SplitSeq(strings.Join(h.Values("Cache-Control"), ","), ",") {
 		name, value, _ := strings.Cut(strings.TrimSpace(directive), "=")
 		switch strings.ToLower(strings.TrimSpace(name)) {
@@ -33,12 +33,12 @@ func freshFor(h http.Header) time.Duration {
 			if err != nil && !errors.Is(err, strconv.ErrRange) {
 				return minFresh // who can't be understood may have asked for less than is usual (RFC 9111 §4.2.1)
 			}
-			if !said { // of several the first
-				fresh, said = time.Duration(seconds)*time.Second, true
+			if !declared { // of several the first
+				fresh, declared = time.Duration(seconds)*time.Second, true
 			}
 		}
 	}
-	if age := strings.TrimSpace(h.Get("Age")); age != "" && said {
+	if age := strings.TrimSpace(h.Get("Age")); age != "" && declared {
 		seconds, err := strconv.ParseUint(age, 10, 31)
 		if err != nil {
 			return minFresh

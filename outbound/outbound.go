@@ -64,7 +64,7 @@ type Options struct {
 	// sidecars on loopback: keys that come in the clear are anybody's keys.
 	AllowPlaintext []netip.Prefix
 
-	// RootCAs vouch for servers; it is asked for each new connection. nil: the system's.
+	// RootCAs certify servers; it is asked for each new connection. nil: the system's.
 	RootCAs func() *x509.CertPool
 
 	Timeout   time.Duration    // of one exchange; 0: DefaultTimeout

@@ -68,7 +68,7 @@ func Sign(id string, at time.Time, body []byte, secrets ...Secret) string {
 	return b.String()
 }
 
-// Signed is what a signature vouches for, beside the body.
+// Signed is what a signature covers, beside the body.
 type Signed struct {
 	ID string    // of the delivery; drop it if you have seen it
 	At time.Time // of this attempt

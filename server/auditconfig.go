@@ -43,7 +43,7 @@ type AuditSinkConfig struct {
 
 	Address  string `yaml:"address"`   // of syslog: host:port, TCP
 	TLS      bool   `yaml:"tls"`       // RFC 5425
-	CAFile   string `yaml:"ca_file"`   // PEM of authorities that vouch for the receiver; the system's by default
+	CAFile   string `yaml:"ca_file"`   // PEM of authorities that certify the receiver; the system's by default
 	CertFile string `yaml:"cert_file"` // to show to the receiver
 	KeyFile  string `yaml:"key_file"`
 	Facility int    `yaml:"facility"` // 0: 13, log audit

@@ -49,7 +49,7 @@ type Config struct {
 	Approvals ApprovalsConfig `yaml:"approvals"`
 }
 
-// ApprovalsConfig says who is told of approvals that agents wait for. The node that leads tells, so every node should
+// ApprovalsConfig lists the receivers of approval events. The leader sends them, so every node should
 // have the same.
 type ApprovalsConfig struct {
 	Webhooks []WebhookConfig `yaml:"webhooks"`
@@ -67,11 +67,11 @@ type WebhookConfig struct {
 // publish their keys, and webhooks. Addresses of the public internet it may, by https; all others are listed here.
 type OutboundConfig struct {
 	Allow     []netip.Prefix `yaml:"allow"`      // private networks, such as 10.1.0.0/16
-	AllowHTTP []netip.Prefix `yaml:"allow_http"` // addresses that may be spoken to in the clear; keys that come so are anybody's
-	CAFile    string         `yaml:"ca_file"`    // PEM of authorities that vouch for servers, beside the system's
+	AllowHTTP []netip.Prefix `yaml:"allow_http"` // addresses that may be reached without TLS; an attacker on the path can replace such keys
+	CAFile    string         `yaml:"ca_file"`    // PEM of authorities that certify servers, beside the system's
 }
 
-// PublicConfig is the listener for everybody.
+// PublicConfig is the listener for clients.
 type PublicConfig struct {
 	Listen  string `yaml:"listen"`
 	URL     string `yaml:"url"` // how clients reach this node; by default made from listen
@@ -83,7 +83,7 @@ type PublicConfig struct {
 	TrustedProxies []netip.Prefix `yaml:"trusted_proxies"`
 }
 
-// AddressConfig is a listener for the other nodes, and the address that they are told.
+// AddressConfig is a listener for the other nodes, and the address that they dial.
 type AddressConfig struct {
 	Listen    string `yaml:"listen"`
 	Advertise string `yaml:"advertise"` // by default the address listened at
@@ -121,9 +121,9 @@ const (
 	maxDiskReserveMiB     = 1 << 20 // a TiB
 )
 
-// SessionsConfig is what a node remembers of the sessions that it has started, for whoever lists them.
+// SessionsConfig is what a node remembers of the sessions that it has started, for listings.
 type SessionsConfig struct {
-	// IndexMiB is how much memory that may take. What ends soonest makes room, and the listing says that it lacks
+	// IndexMiB is how much memory that may take. Sessions that end soonest are dropped, and the listing reports that it lacks
 	// something. A session takes 180 to 650 bytes.
 	IndexMiB int `yaml:"index_mib"`
 }

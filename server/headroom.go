@@ -11,7 +11,7 @@ import (
 
 // Go collects garbage when the heap has grown by as much as lives, stacks and globals included, and a collection costs by
 // that, not by what it frees. A node whose tables have a few dozen megabytes would collect several times a second under load,
-// on all processors, to save less memory than anybody would miss. So where less than headroom lives, the heap is collected once
+// on all processors, to save little memory. So where less than headroom lives, the heap is collected once
 // it has grown by that much, and by Go's own rule where more does.
 const (
 	headroom = 256 << 20
@@ -29,14 +29,14 @@ const (
 
 // KeepHeadroom has this process collect garbage seldom while little of its memory lives, until ctx ends. The setting is the
 // process's own, so this is for a process that is one server and nothing else. It does nothing where the operator has set
-// GOGC; a limit by GOMEMLIMIT holds whatever is done here. Available is the memory that is to be had; 0 where nobody tells.
+// GOGC; a limit by GOMEMLIMIT holds whatever is done here. Available is the memory that is to be had; 0 if unknown.
 func KeepHeadroom(ctx context.Context, available int64) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	room := uint64(headroom)
+	growth := uint64(headroom)
 	if available > 0 {
-		room = min(room, uint64(available)/headroomShare)
+		growth = min(growth, uint64(available)/headroomShare)
 	}
 	before := debug.SetGCPercent(ordinaryGCPercent)
 	defer func() { debug.SetGCPercent(before) }()
@@ -44,7 +44,7 @@ func KeepHeadroom(ctx context.Context, available int64) {
 	defer ticker.Stop()
 	alive, collected := newLiving(), nextCollection()
 	for percent := ordinaryGCPercent; ; {
-		if next := nextGCPercent(percent, alive.bytes(), room); next != percent {
+		if next := nextGCPercent(percent, alive.bytes(), growth); next != percent {
 			debug.SetGCPercent(next)
 			percent = next
 		}
@@ -66,13 +66,13 @@ func nextCollection() <-chan struct{} {
 	return collected
 }
 
-// nextGCPercent is the GOGC after percent, by which the heap is collected once it has grown by room, or by what lives where that
+// nextGCPercent is the GOGC after percent, by which the heap is collected once it has grown by growth, or by what lives where that
 // is more.
-func nextGCPercent(percent int, living, room uint64) int {
-	if living >= room {
+func nextGCPercent(percent int, living, growth uint64) int {
+	if living >= growth {
 		return ordinaryGCPercent
 	}
-	next := int(min(room*ordinaryGCPercent/max(living, 1), mostGCPercent)) //nolint:gosec // at most mostGCPercent
+	next := int(min(growth*ordinaryGCPercent/max(living, 1), mostGCPercent)) //nolint:gosec // at most mostGCPercent
 	if step := percent / headroomStep; next >= percent-step && next <= percent+step {
 		return percent
 	}

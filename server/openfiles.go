@@ -30,7 +30,7 @@ const (
 	fullNotice = time.Minute
 )
 
-// connectionLimits shares out what the process may have open. Without a known limit there is room for mostConnections.
+// connectionLimits shares out what the process may have open. Without a known limit there is capacity for mostConnections.
 func connectionLimits(files int) (public, ops int) {
 	if files <= 0 {
 		return mostConnections, keptFiles / opsShare
@@ -39,7 +39,7 @@ func connectionLimits(files int) (public, ops int) {
 	return min(files-kept, mostConnections), max(1, kept/opsShare)
 }
 
-// boundedPort accepts a connection only while there is room for one more. The others wait in the kernel's queue. So they can't
+// boundedPort accepts a connection only while there is capacity for one more. The others wait in the kernel's queue. So they can't
 // take the files that the log needs, whose failure would end the process.
 type boundedPort struct {
 	net.Listener
@@ -69,10 +69,10 @@ func (p *boundedPort) expose(r prometheus.Registerer) {
 	}).Set(float64(p.most))
 }
 
-// Accept waits for room, then for a connection. To be out of files is no reason to end: others on this machine may have them.
+// Accept waits for capacity, then for a connection. To be out of files is no reason to end: others on this machine may have them.
 func (p *boundedPort) Accept() (net.Conn, error) {
 	for {
-		if err := p.awaitRoom(); err != nil {
+		if err := p.awaitCapacity(); err != nil {
 			return nil, err
 		}
 		conn, err := p.Listener.Accept()
@@ -96,8 +96,8 @@ func (p *boundedPort) Accept() (net.Conn, error) {
 	}
 }
 
-// awaitRoom has ever more idle connections closed until there is room: some that are told to go are busy.
-func (p *boundedPort) awaitRoom() error {
+// awaitCapacity has ever more idle connections closed until there is capacity: some that are told to go are busy.
+func (p *boundedPort) awaitCapacity() error {
 	for n := 1; p.open.Load() >= int64(p.most); n = min(2*n, p.most, closedAtOnce) {
 		p.note(nil)
 		if p.closeIdle != nil {
@@ -134,7 +134,7 @@ func (p *boundedPort) note(err error) {
 	}
 }
 
-// Close ends a wait for room as well.
+// Close ends a wait for capacity as well.
 func (p *boundedPort) Close() error {
 	p.once.Do(func() { close(p.closed) })
 	return p.Listener.Close()

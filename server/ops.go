@@ -68,7 +68,7 @@ func (s *Server) serveReady(w http.ResponseWriter, _ *http.Request) {
 		state.Reason = err.Error()
 		w.WriteHeader(http.StatusServiceUnavailable)
 	} else if why := s.node.View().Closed(); why != "" {
-		// Of the whole cluster, so it would help nobody to go elsewhere, and the operator has to get in.
+		// Of the whole cluster, so another node would not help, and the operator has to get in.
 		state.Reason = "minting is closed: " + why
 	}
 	_ = json.NewEncoder(w).Encode(state)
@@ -82,11 +82,11 @@ func (s *Server) ready() error {
 	err := s.api.MayMint(s.node.View())
 	switch identity.CodeOf(err) {
 	case identity.CodeMintingClosed:
-		return nil // everywhere: another node would help nobody, and the operator has to get in
+		return nil // everywhere: another node would not help, and the operator has to get in
 	case identity.CodeDraining:
 		return identity.Errorf(identity.CodeDraining, "draining") // the word that scripts look for
 	case identity.CodeAuditUnavailable:
-		return errors.Unwrap(err) // clients are not told the cause, operators are
+		return errors.Unwrap(err) // only operators see the cause
 	}
 	return err
 }
@@ -95,7 +95,7 @@ func (s *Server) exposeState() {
 	factory := promauto.With(s.registry)
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "deputy_ready",
-		Help: "1 while this node mints and introspects, as /readyz says.",
+		Help: "1 while this node mints and introspects, as /readyz reports.",
 	}, func() float64 {
 		if s.ready() != nil {
 			return 0
@@ -103,6 +103,6 @@ func (s *Server) exposeState() {
 		return 1
 	})
 	factory.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "deputy_build_info", Help: "Always 1; the labels say which build this is.",
+		Name: "deputy_build_info", Help: "Always 1; the labels identify the build.",
 	}, []string{"version", "go_version"}).WithLabelValues(s.version, runtime.Version()).Set(1)
 }

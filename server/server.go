@@ -38,7 +38,7 @@ import (
 // Options are what a server needs besides its configuration; each has a default.
 type Options struct {
 	Config   Config
-	Dev      bool // one node in memory: bootstrapped, nothing kept on disk but for a temporary key folder
+	Dev      bool // one node in memory: bootstrapped, nothing kept on disk except for a temporary key folder
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
 	Clock    func() time.Time
@@ -86,7 +86,7 @@ type Server struct {
 	stopped    atomic.Bool
 }
 
-// httpServer is what this room needs of the public surface's server.
+// httpServer is what this package needs of the public surface's server.
 type httpServer interface {
 	Serve(l net.Listener) error
 	ShutdownWithContext(ctx context.Context) error
@@ -120,7 +120,7 @@ func New(o Options) (_ *Server, err error) {
 			return nil, err
 		}
 		if o.Tuning == (cluster.Tuning{}) {
-			o.Tuning = devTuning() // nobody to wait for
+			o.Tuning = devTuning() // a lone node needs no timeouts
 		}
 	}
 	if err := s.config.Validate(); err != nil {
@@ -216,7 +216,7 @@ func (s *Server) openAPI() (err error) {
 	return nil
 }
 
-// Start brings the node up. It returns nil once the node is in its cluster, has caught up and may speak; an
+// Start brings the node up. It returns nil once the node is in its cluster, has caught up and holds a lease; an
 // error leaves everything stopped.
 func (s *Server) Start(ctx context.Context) (err error) {
 	s.running, s.background = errgroup.WithContext(s.background)

@@ -20,7 +20,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	if err := s.httpServer.ShutdownWithContext(ctx); err != nil {
 		failures = append(failures, fmt.Errorf("finishing requests: %w", err))
 	}
-	// While the others can still be told where it ended. Nobody is answered any more.
+	// No request is served any more, and the other members can still receive the last checkpoint.
 	if err := s.node.CloseAudit(); err != nil {
 		failures = append(failures, fmt.Errorf("closing the audit log: %w", err))
 	}
@@ -32,7 +32,7 @@ func (s *Server) Stop(ctx context.Context) error {
 		failures = append(failures, fmt.Errorf("closing the ops listener: %w", err))
 	}
 	if s.running != nil {
-		// What ended the node by itself is Wait's to tell.
+		// Wait reports the error that ended the node.
 		if err := s.running.Wait(); err != nil && !errors.Is(err, context.Cause(s.background)) {
 			failures = append(failures, err)
 		}

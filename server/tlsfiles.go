@@ -27,9 +27,9 @@ const (
 
 // tlsPaths name the files that a TLS configuration is made of; "" is none.
 type tlsPaths struct {
-	ca        string // PEM of authorities that vouch for the other side
+	ca        string // PEM of authorities that certify the other side
 	cert, key string // PEM of what this node shows; both or none
-	system    bool   // the system's authorities vouch as well
+	system    bool   // the system's authorities count as well
 }
 
 // tlsFiles is a TLS configuration that follows its files, as certificates are renewed while the node runs. A new connection
@@ -140,7 +140,7 @@ func (f *tlsFiles) readFile(path string) (string, error) {
 	if path == "" {
 		return "", nil
 	}
-	// A pipe gives its text once, and would hold up whoever opens it again.
+	// A pipe gives its text once, and would block a second open.
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() && f.config() != nil {
 		return "", fmt.Errorf("%s is not a regular file, so it can be read only when the node starts", path)
 	}

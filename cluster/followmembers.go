@@ -15,9 +15,9 @@ func (n *Node) Refresh() {
 	}
 }
 
-// keepHouse follows the table of members: stores it, closes the connections of those who are gone, looks for
+// followMembers follows the table of members: stores it, closes the connections of those who are gone, looks for
 // those who are new.
-func (n *Node) keepHouse(ctx context.Context) {
+func (n *Node) followMembers(ctx context.Context) {
 	ticker := time.NewTicker(n.tuning.MemberPoll)
 	defer ticker.Stop()
 	failing := false
@@ -54,7 +54,7 @@ func (n *Node) findPeers(ctx context.Context) {
 	)
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
-	lonely := 0
+	leaderless := 0
 	for {
 		select {
 		case <-ctx.Done():
@@ -62,10 +62,10 @@ func (n *Node) findPeers(ctx context.Context) {
 		case <-ticker.C:
 		}
 		if _, ok := n.Leader(); ok || n.raft.Load().State() == raft.Leader {
-			lonely = 0
+			leaderless = 0
 			continue
 		}
-		if lonely++; lonely < 3 { // elections come and go
+		if leaderless++; leaderless < 3 { // elections come and go
 			continue
 		}
 		changed, err := n.roster.catchUp(ctx, n.o.NodeID, most, n.askPeers)
