@@ -67,8 +67,8 @@ func (a *API) RequestApproval(c *Call, wanted *identity.Approval) (*identity.App
 		SessionID: wanted.Session, Application: wanted.Application, Tool: wanted.Tool, ArgumentsHash: wanted.ArgumentsHash, Arguments: wanted.Arguments,
 		PolicyID: wanted.Policy, ExpiresInSeconds: lasts,
 	}})
-	asked, local := made.body.(wire.Approval)
-	if err == nil && !local {
+	asked, _ := made.body.(wire.Approval)
+	if err == nil && made.relayed != nil {
 		err = json.Unmarshal(made.relayed.body, &asked)
 	}
 	if err != nil {

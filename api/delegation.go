@@ -111,3 +111,8 @@ func (s *SessionRequest) NarrowTo(renewal *wire.DelegationRequest, found *identi
 		renewal.Scopes = found.Scopes
 	}
 }
+
+// consentTo is a request for a delegation as its user would send it.
+func consentTo(r *wire.DelegationRequest) *wire.ConsentRequest {
+	return &wire.ConsentRequest{AgentID: r.AgentID, Scopes: r.Scopes, Duration: r.Duration, Reason: r.Reason, MaxHops: r.MaxHops}
+}

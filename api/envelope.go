@@ -26,12 +26,14 @@ type envelope struct {
 	patience    time.Duration // how long the client still waits for a fence; 0: it does not ask for one
 	headers     []header
 	body        []byte
-	indexed     bool // the reply carries its log index as a number; the first release does not know that form
 
 	reply reply // filled in at the leader
 }
 
 type header struct{ name, value string }
+
+// acceptsIndexed asks for a reply that carries its log index as a number. An older leader ignores it.
+func acceptsIndexed() header { return header{"X-Deputy-Reply", "indexed"} }
 
 // forwardedHeaders are what a route may look at; nothing else is passed on.
 var forwardedHeaders = []string{
@@ -59,7 +61,7 @@ var errEnvelope = errors.New("the forwarded message is not well-formed")
 
 func (e *envelope) encode() []byte {
 	b := make([]byte, 0, len(e.body)+len(e.uri)+1024)
-	b = append(b, versionOf(e.indexed))
+	b = append(b, envelopeVersion)
 	b = appendField(b, e.method)
 	b = appendField(b, e.uri)
 	source, _ := e.source.MarshalBinary() // an Addr always marshals
@@ -76,7 +78,10 @@ func decodeEnvelope(data []byte) (*envelope, error) {
 		return nil, errEnvelope
 	}
 	r := fieldReader{rest: data}
-	e := &envelope{indexed: r.version(), method: string(r.field()), uri: string(r.field())}
+	if r.version() {
+		return nil, errEnvelope
+	}
+	e := &envelope{method: string(r.field()), uri: string(r.field())}
 	if err := e.source.UnmarshalBinary(r.field()); err != nil {
 		return nil, fmt.Errorf("%w: %w", errEnvelope, err)
 	}
@@ -151,7 +156,7 @@ func decodeReply(data []byte) (*reply, error) {
 	p := &reply{indexed: r.version(), status: int(r.uvarint()), decided: r.uvarint() == 1, code: identity.Code(r.field()), headers: r.headers(), body: r.field()}
 	if p.indexed {
 		p.index = r.uvarint()
-	} else { // until the upgrade is finished
+	} else { // from an older leader
 		p.index, _ = strconv.ParseUint(p.header(wire.HeaderIndex), 10, 64)
 	}
 	if r.bad || len(r.rest) > 0 || p.status < 200 || p.status > 599 {

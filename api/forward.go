@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -132,7 +133,7 @@ func (c *Call) envelope() *envelope {
 	e := &envelope{
 		method: string(c.ctx.Method()), uri: string(c.ctx.Request.Header.RequestURI()), source: c.source,
 		command: c.command.internal, seed: c.seed.seed, patience: c.command.wait.patience(), body: c.ctx.PostBody(),
-		indexed: c.view.Format() >= 2,
+		headers: []header{acceptsIndexed()},
 	}
 	for _, name := range forwardedHeaders {
 		value := string(c.ctx.Request.Header.Peek(name))
@@ -184,6 +185,9 @@ func (a *API) forward(c *Call) error {
 	switch {
 	case made && reply.code == identity.CodeNoLeader:
 		c.outcome.fence = fenceInterrupted
+		if warning := reply.header(wire.HeaderWarning); warning != "" { // the next leader sees no change to warn of
+			c.ctx.Response.Header.Set(wire.HeaderWarning, warning)
+		}
 	case reply.code == identity.CodeNoLeader || reply.code == identity.CodeOutcomeUnknown:
 		return identity.Errorf(reply.code, "leadership changed while the write was under way").
 			WithHint("read the object, or repeat the request with the same Idempotency-Key")
@@ -228,7 +232,7 @@ func (a *API) ServeForwarded(ctx context.Context, request []byte) ([]byte, error
 	a.router.Handler(inner)
 	response := &inner.Response
 	p := &e.reply
-	p.indexed, p.status, p.body = e.indexed, response.StatusCode(), response.Body()
+	p.indexed, p.status, p.body = slices.Contains(e.headers, acceptsIndexed()), response.StatusCode(), response.Body()
 	for _, name := range answeredHeaders {
 		if value := response.Header.Peek(name); len(value) > 0 {
 			p.headers = append(p.headers, header{name, string(value)})

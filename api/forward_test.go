@@ -287,6 +287,26 @@ func TestForwardedRequestIsNotForwardedAgain(t *testing.T) {
 	require.Equal(t, identity.CodeNoLeader, reply.code)
 }
 
+func TestTheLeaderRepliesInTheFormThatTheOriginReads(t *testing.T) {
+	t.Parallel()
+	for _, indexed := range []bool{false, true} {
+		leader := newGroup(t, 1).nodes[0]
+		e := envelope{
+			method: "POST", uri: "/api/v1/agents", body: []byte(articleAgent),
+			headers: []header{{"Authorization", "SSWS " + leader.root}, {"Content-Type", ContentTypeJSON}},
+		}
+		if indexed {
+			e.headers = append(e.headers, acceptsIndexed())
+		}
+		answered, err := leader.api.ServeForwarded(t.Context(), e.encode())
+		require.NoError(t, err)
+		reply, err := decodeReply(answered)
+		require.NoError(t, err)
+		require.Equal(t, indexed, reply.indexed)
+		require.Equal(t, leader.fsm.Applied(), reply.index)
+	}
+}
+
 func FuzzEnvelope(f *testing.F) {
 	e := envelope{method: "POST", uri: "/x", source: netip.MustParseAddr("::1"), headers: []header{{"a", "b"}}, body: []byte("c")}
 	f.Add(e.encode())

@@ -31,7 +31,11 @@ type subrequest struct {
 // runSubrequest runs a subrequest, here or at the leader, and returns its outcome. The subrequest has its own audit record. On
 // return this node has applied the write, unless it is slow.
 func (a *API) runSubrequest(c *Call, s *subrequest) (outcome, error) {
-	route := a.routes[slices.IndexFunc(a.routes, func(r Route) bool { return r.Name == s.route })]
+	row := slices.IndexFunc(a.routes, func(r Route) bool { return r.Name == s.route })
+	if row < 0 {
+		return outcome{}, fmt.Errorf("BUG: no module has the route %s", s.route)
+	}
+	route := a.routes[row]
 	route.Name = cmp.Or(s.action, route.Name)
 	var inner fasthttp.RequestCtx
 	inner.Init(&fasthttp.Request{}, c.ctx.RemoteAddr(), nil)
@@ -75,9 +79,7 @@ const ActionLend = "lend"
 func (a *API) Lend(c *Call, r *wire.DelegationRequest, grantor *User) (id string, err error) {
 	s := &subrequest{route: "createDelegation", action: ActionLend, query: "?ensure_principal=true", body: r}
 	if grantor != nil {
-		s = &subrequest{route: "grantMyDelegation", grantor: grantor, body: &wire.ConsentRequest{
-			AgentID: r.AgentID, Scopes: r.Scopes, Duration: r.Duration, Reason: r.Reason,
-		}}
+		s = &subrequest{route: "grantMyDelegation", grantor: grantor, body: consentTo(r)}
 	}
 	made, err := a.runSubrequest(c, s)
 	if err != nil {
