@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"encoding/binary"
+	"math"
+
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/deputy-id/deputy/identity"
@@ -11,7 +14,7 @@ import (
 // instead and reports the error. FuzzQuickReading compares the two.
 
 // wireWriter appends a map of at most 15 fields. Callers write the fields in the order of their keys, as the codec does.
-// The optional methods and flag correspond to omitempty.
+// The optional methods and flag correspond to omitempty. The Append functions of msgp would take a quarter longer.
 type wireWriter struct {
 	b      []byte
 	header int // offset of the byte that counts the fields
@@ -26,36 +29,57 @@ func (w *wireWriter) endMap() []byte {
 	return w.b
 }
 
-// key counts a field and writes its name.
+// key counts a field and writes its name, which has less than 32 bytes.
 func (w *wireWriter) key(name string) {
 	w.fields++
-	w.short(name)
-}
-
-// short writes a text of less than 32 bytes. Unlike msgp.AppendString it is inlined, and most texts are this short.
-func (w *wireWriter) short(text string) {
-	const fixstr = 0xa0
-	w.b = append(w.b, fixstr|byte(len(text)))
-	w.b = append(w.b, text...)
+	w.b = append(append(w.b, 0xa0|byte(len(name))), name...)
 }
 
 func (w *wireWriter) text(key, text string) {
 	w.key(key)
-	if len(text) < 32 {
-		w.short(text)
-		return
+	switch n := len(text); {
+	case n < 32:
+		w.b = append(w.b, 0xa0|byte(n))
+	case n <= math.MaxUint8:
+		w.b = append(w.b, 0xd9, byte(n))
+	case n <= math.MaxUint16:
+		w.b = binary.BigEndian.AppendUint16(append(w.b, 0xda), uint16(n))
+	default:
+		w.b = binary.BigEndian.AppendUint32(append(w.b, 0xdb), uint32(n))
 	}
-	w.b = msgp.AppendString(w.b, text)
+	w.b = append(w.b, text...)
 }
 
 func (w *wireWriter) instant(key string, i identity.Instant) {
 	w.key(key)
-	w.b = msgp.AppendInt64(w.b, int64(i))
+	switch {
+	case i > math.MaxInt32 || i < math.MinInt32:
+		w.b = binary.BigEndian.AppendUint64(append(w.b, 0xd3), uint64(i))
+	case i > math.MaxInt16 || i < math.MinInt16:
+		w.b = binary.BigEndian.AppendUint32(append(w.b, 0xd2), uint32(i))
+	case i > math.MaxInt8 || i < math.MinInt8:
+		w.b = binary.BigEndian.AppendUint16(append(w.b, 0xd1), uint16(i))
+	case i < -32:
+		w.b = append(w.b, 0xd0, byte(i))
+	default:
+		w.b = append(w.b, byte(i))
+	}
 }
 
 func (w *wireWriter) number(key string, n uint64) {
 	w.key(key)
-	w.b = msgp.AppendUint64(w.b, n)
+	switch {
+	case n <= math.MaxInt8:
+		w.b = append(w.b, byte(n))
+	case n <= math.MaxUint8:
+		w.b = append(w.b, 0xcc, byte(n))
+	case n <= math.MaxUint16:
+		w.b = binary.BigEndian.AppendUint16(append(w.b, 0xcd), uint16(n))
+	case n <= math.MaxUint32:
+		w.b = binary.BigEndian.AppendUint32(append(w.b, 0xce), uint32(n))
+	default:
+		w.b = binary.BigEndian.AppendUint64(append(w.b, 0xcf), n)
+	}
 }
 
 func (w *wireWriter) optionalText(key, text string) {
@@ -70,17 +94,18 @@ func (w *wireWriter) optionalInstant(key string, i identity.Instant) {
 	}
 }
 
+// optionalBytes writes at most 255 bytes.
 func (w *wireWriter) optionalBytes(key string, data []byte) {
 	if len(data) > 0 {
 		w.key(key)
-		w.b = msgp.AppendBytes(w.b, data)
+		w.b = append(append(w.b, 0xc4, byte(len(data))), data...)
 	}
 }
 
 func (w *wireWriter) flag(key string, set bool) {
 	if set {
 		w.key(key)
-		w.b = msgp.AppendBool(w.b, true)
+		w.b = append(w.b, 0xc3)
 	}
 }
 

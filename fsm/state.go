@@ -136,7 +136,7 @@ func newState(set *revocation.Set) *state {
 			OfflineTTLSeconds: identity.DefaultOfflineTTLSeconds,
 			LeaseMillis:       identity.DefaultLeaseMillis,
 		},
-		agents:     newRows(seed, func(r *agentRow) string { return r.Name }),
+		agents:     newRows(seed, (*agentRow).key),
 		principals: newRows(seed, func(r *principalRow) string { return r.ID }),
 
 		applications: newTable[identity.Application](), audiences: newNamed[*identity.Application](), resources: newNamed[*identity.Application](),

@@ -105,6 +105,8 @@ type agentRow struct {
 	text unique.Handle[string] // its name, as records have it
 }
 
+func (r *agentRow) key() string { return r.Name }
+
 func newAgentRow(a identity.Agent, texts *texts) *agentRow {
 	row := &agentRow{Agent: a, text: unique.Make(a.Name)}
 	row.Name = row.text.Value()
