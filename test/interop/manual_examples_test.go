@@ -28,7 +28,7 @@ func tokenSource(ctx context.Context, node, agent, secret string) oauth2.TokenSo
 			"trigger_reason": {"scheduled run"}, // optional; kept with the session
 		},
 	}
-	return config.TokenSource(ctx) // asks again when the token is about to end; config.Client sends it along
+	return config.TokenSource(ctx) // renews the token before it expires
 }
 
 func offlineVerifier(ctx context.Context, node, issuer, audience string) *oidc.IDTokenVerifier {
@@ -45,7 +45,7 @@ func introspectWithZitadel(ctx context.Context, node, issuer, application, secre
 	if err != nil {
 		return nil, err
 	}
-	// An error is not a no: nobody knows, so that the token must not be taken, and the next one may be.
+	// An error means that the result is unknown. Do not accept the token; retry.
 	return rs.Introspect[*zitadel.IntrospectionResponse](ctx, server, token)
 }
 
