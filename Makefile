@@ -25,9 +25,9 @@ BENCHTIME    ?= 1s
 BENCH_RUNS   ?= 3
 RACE_COUNT   ?= 5
 FAULT_ROUNDS ?= 20
-# Packages tested at once: most of their tests wait for elections and leases, so more of them fit than there are cores.
+# Packages tested at once. Most tests wait for elections and leases, so this can exceed the number of cores.
 TEST_PACKAGES ?= 4
-# Those that take longest begin first, or the last of them would run alone at the end.
+# The slowest packages start first, so that none runs alone at the end.
 LONGEST := ./server/ ./cluster/ ./api/ ./client/ ./test/interop/
 FAULT_NODES  ?= 3
 ROBUST_ROUNDS ?=
@@ -43,38 +43,48 @@ SIM_SEED      ?= $(shell date +%s)
 # Random chains for the properties of delegation.
 CHAINS ?= 100000
 
-# Packages whose promise is about several goroutines or several nodes at once.
+# `make quick` tests these packages, slowest first. It skips the tests that take seconds; `make test` runs them.
+QUICK := ./api/... ./client/ ./fsm/ ./audit/ ./policy/... ./proofs/ ./tokens/ ./revocation/ ./sessions/ ./outbound/ ./identity/ \
+	./node/ ./internal/... ./test/archtest/ ./test/mutants/
+SLOW_TESTS := HundredThousand TestNothingIsSaidToBeUndone TestOnlyWhatStopsIsKept TestEndOfAllSessionsIsKept \
+	TestWhatWasStoppedNeverComesBack TestDamagedBackupIsRefused TestListsHaveTheRecentDelegations \
+	TestEveryManipulationIsFound TestKilledProcessLosesNothing TestAnyShellCanCheck TestDeadSinkLosesNothing \
+	TestExplainAgreesWithDecide TestHostileTextsAreAnswered TestBytesAreNoLessThanMemory TestReceiversRecipe
+
+# Packages with guarantees that span goroutines or nodes.
 CONCURRENT := ./revocation/... ./proofs/... ./tokens/... ./fsm/... ./cluster/... ./api/... ./node/... ./server/...
 
 # The go command stamps nothing in a second worktree of a repository.
 COMMIT := $(shell git rev-parse --short=12 HEAD 2>/dev/null | tr -d '\n' && (git diff --quiet HEAD 2>/dev/null || echo +changes))
 
-.PHONY: build run test record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults idle robustness sim upgrade testdata chains mutants long clean help
+.PHONY: build run quick test record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults idle robustness sim upgrade testdata chains mutants long clean help
 
 build: ## build ./bin/deputy
 	$(GO) build -buildvcs=$(VCS) -ldflags '-X main.buildCommit=$(COMMIT)' -o $(BIN) ./cmd/deputy
 
-run: build ## three nodes on this machine, step by step; Ctrl-C ends them, the data stays in ./.deputy
+run: build ## start three local nodes with an example; Ctrl-C stops them, and the data stays in ./.deputy
 	@exec ./$(BIN) demo --dir $(DATA)
 
-# `make lint` vets all packages, so the tests don't do it again. What one goroutine plays by itself is played less under
-# the race detector, which has nothing to find in it; the lines after the first play all of it.
-test: ## all tests with the race detector; three to five minutes on two cores, once all is compiled
+quick: ## the fast tests, without the race detector and clusters; under 30 s on two cores once compiled
+	@$(GO) test -short -vet=off -p $(TEST_PACKAGES) -parallel 8 -skip '$(subst $() ,|,$(SLOW_TESTS))' $(QUICK)
+
+# `make lint` runs vet. Single-goroutine tests run fewer cases under the race detector, so the later lines run them in full.
+test: ## all tests with the race detector; three to five minutes on two cores once compiled
 	GORACE="atexit_sleep_ms=100 $(GORACE)" $(GO) test -race -vet=off -p $(TEST_PACKAGES) $(LONGEST) $(PACKAGES)
 	$(GO) test -vet=off ./audit/ ./fsm/ ./policy/... ./revocation/ ./sessions/
 	$(GO) test -vet=off -run 'Allocat|HundredThousandHandles|NobodySpeaks|FreshForHours|DenyFlood' ./api/ ./client/ ./cluster/
 
-record: ## record what the commit RELEASE promises, which every later version must keep (test/compat)
+record: ## add the public interfaces of the commit RELEASE to test/compat
 	@[ -n "$(RELEASE)" ] || { echo "name the release: make record RELEASE=<commit>"; exit 2; }; \
 	tree=$$(mktemp -d); trap 'rm -rf "$$tree"' EXIT; \
 	git archive $(RELEASE) | tar -x -C "$$tree"; \
 	(cd "$$tree" && $(GO) build -buildvcs=false -o bin/deputy ./cmd/deputy); \
 	CI=true DEPUTY_RECORD="$$tree" DEPUTY_BIN="$$tree/bin/deputy" $(GO) test -count=1 -run TestRecordRelease ./test/compat/
 
-race: ## the concurrent packages over and over (RACE_COUNT=5) under the race detector
+race: ## repeat the concurrent packages RACE_COUNT (5) times under the race detector
 	$(GO) test -race -count=$(RACE_COUNT) $(CONCURRENT)
 
-cover: ## coverage of the packages that hold the promises
+cover: ## test coverage of the core packages
 	$(GO) test -cover ./tokens/ ./proofs/ ./revocation/ ./fsm/ ./policy/... ./cluster/ ./api/
 
 fuzz: ## every fuzz target for FUZZTIME (60s) each
@@ -87,20 +97,19 @@ fuzz: ## every fuzz target for FUZZTIME (60s) each
 fuzz-long: ## the same for LONG_FUZZ (20m) each
 	@$(MAKE) --no-print-directory fuzz FUZZTIME=$(LONG_FUZZ)
 
-# Latency has five runs of each in itself. It is measured as the kernel schedules everybody, and by realtime scheduling where
-# that is allowed.
-bench: build ## BENCH_RUNS (3) runs of each benchmark but of latency, and their figures into docs/performance-results.md; then a large store
+# The latency benchmark repeats itself five times. It runs with normal scheduling and, if permitted, realtime scheduling.
+bench: build ## run the benchmarks BENCH_RUNS (3) times, update docs/performance-results.md, and measure a large store
 	@rm -rf bin/bench && mkdir -p bin/bench
 	@runs=$(BENCH_RUNS); by=; measure() { name=$$1; shift; for run in $$(seq $$runs); do \
 		echo "== $$name, run $$run of $$runs"; \
 		$$by ./$(BIN) bench "$$@" --json bin/bench/$$name-$$run.json --html bin/bench/$$name-$$run.html || \
-			echo "$$name, run $$run: not as it should be, which the figures will say"; \
+			echo "$$name, run $$run: failed; see its results"; \
 	done; }; \
 	measure 1-mint mint --self; measure 2-policies mint --self --secret-only --policies 100; \
 	measure 3-introspect introspect --self; measure 4-cold introspect --self --cold; \
 	measure 6-writes writes; runs=1; measure 5-latency latency --self; \
 	if chrt --rr 1 true; then by="chrt --rr 1"; measure 5-latency-realtime latency --self; \
-	else echo "latency by realtime scheduling is left out: the line above says why"; fi
+	else echo "skipping realtime latency because of the error above"; fi
 	./$(BIN) bench report bin/bench/*.json --combine --markdown --into docs/performance-results.md
 	./$(BIN) bench scale --agents 100000 --delegations 1000000
 
@@ -123,7 +132,7 @@ tidy: ## update go.mod and go.sum of every module
 fmt: tools ## format the code
 	$(TOOLS)/gofumpt -w .
 
-check: lint test ## what a change must pass
+check: lint test ## lint and test; every change must pass this
 
 faults: ## kill -9 of real nodes under load, joins, restarts (FAULT_ROUNDS=20, FAULT_NODES=3)
 	DEPUTY_FAULTS=1 DEPUTY_FAULT_ROUNDS=$(FAULT_ROUNDS) DEPUTY_FAULT_NODES=$(FAULT_NODES) $(GO) test -count=1 -timeout 30m -v -run . ./test/faults/
@@ -131,10 +140,10 @@ faults: ## kill -9 of real nodes under load, joins, restarts (FAULT_ROUNDS=20, F
 idle: ## CPU time of three idle nodes against three idle members of etcd (needs etcd and etcdctl)
 	DEPUTY_IDLE=1 $(GO) test -count=1 -timeout 10m -v -run TestIdleNodes ./test/faults/
 
-upgrade: ## a cluster of the first release is upgraded under load, taken back, and upgraded again
+upgrade: ## upgrade a cluster of the first release under load, roll it back, and upgrade again
 	DEPUTY_UPGRADE=1 $(GO) test -count=1 -timeout 20m -v -run 'TestRollingUpgradeAndBack|TestChangedBytesOf' ./test/faults/
 
-testdata: ## write test/faults/testdata/format1 anew, by the release that it is of
+testdata: ## regenerate test/faults/testdata/format1 with the first release
 	DEPUTY_TESTDATA=1 $(GO) test -count=1 -timeout 20m -v -run TestRecordReleasedData ./test/faults/
 
 robustness: build ## partitions, pauses, loss, full disks against real nodes, as root (ROBUST_ROUNDS=full, ROBUST_RUN=Fence)
@@ -142,13 +151,13 @@ robustness: build ## partitions, pauses, loss, full disks against real nodes, as
 	$(GO) test -count=1 -timeout 12h -v -run '$(ROBUST_RUN)' ./test/faults/ | tee bin/robustness.log || failed=1; \
 	echo; sed -n 's/^.*go:[0-9]*: == //p' bin/robustness.log; exit $${failed:-0}
 
-sim: ## SIM_SCHEDULES (10000) clusters in virtual time under faults from SIM_SEED on, and one line of figures
+sim: ## simulate SIM_SCHEDULES (10000) clusters under faults, starting at SIM_SEED
 	@cd test/sim && DEPUTY_SIM_SCHEDULES=$(SIM_SCHEDULES) DEPUTY_SIM_SEED=$(SIM_SEED) $(GO) test -count=1 -timeout 12h -run TestPromisesHoldUnderFaults
 
-chains: ## CHAINS (100000) random chains of agents: no hop widens, what is revoked kills exactly its descendants
+chains: ## check scope narrowing and revocation on CHAINS (100000) random chains of agents
 	$(GO) test -count=1 -v -timeout 30m -run 'TestNoHopWidensAnything|TestRevokingAnAncestorKillsExactlyItsDescendants' ./policy ./tokens -rapid.checks=$(CHAINS)
 
-mutants: ## safety rules broken on purpose, each of which the tests must notice
+mutants: ## break safety rules on purpose, and check that the tests fail
 	@cd test/mutants && DEPUTY_MUTANTS=1 $(GO) test -count=1 -timeout 2h -run TestEveryMutantIsCaught
 
 long: ## hours: faults (LONG_ROUNDS), races (LONG_RACE), fuzzing (LONG_FUZZ), scale

@@ -87,6 +87,9 @@ func NewWith(t testing.TB, n int, adjust func(*server.Options)) *Cluster {
 
 func start(t testing.TB, n int, adjust func(*server.Options), place func(*server.Config) *Link) *Cluster {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("-short starts no clusters")
+	}
 	c := &Cluster{t: t, dir: t.TempDir(), adjust: adjust, place: place, output: &testOutput{to: t.Output()}}
 	t.Cleanup(c.output.end)
 	t.Cleanup(c.stopAll)
