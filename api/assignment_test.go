@@ -18,7 +18,7 @@ func TestAgentWithoutApplicationsIsAssignedToThoseThatOwnItsScopes(t *testing.T)
 	agent := ok[wire.Agent](n.send("POST", "/api/v1/agents", articleAgent), 201)
 	require.Equal(t, []string{"zendesk"}, agent.Applications)
 	session := ok[wire.Session](n.send("POST", "/api/v1/sessions", `{"agent_id":"support-triage-agent"}`), 201)
-	require.EqualValues(t, agent.DefaultScopes, session.Scope, "the agent of the README gets its session")
+	require.EqualValues(t, agent.DefaultScopes, session.Scope, "an agent without listed applications gets its session")
 
 	const path = "/api/v1/agents/support-triage-agent"
 	change := func(method, body string) []string {

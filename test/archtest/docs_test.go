@@ -1,6 +1,7 @@
 package archtest
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"path"
@@ -12,12 +13,24 @@ import (
 )
 
 var (
-	markdownLink = regexp.MustCompile(`\]\(([^)#\s]+)(?:#[^)]*)?\)`)
+	markdownLink = regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)]*))?\)`)
+	heading      = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	punctuation  = regexp.MustCompile(`[^\pL\pN _-]`)
 	makeTarget   = regexp.MustCompile("(?:`|    )make ([a-z-]+)")
 	namedFile    = regexp.MustCompile("`((?:[a-z]+/)+[a-z_]+\\.(?:go|yaml|service|md|mod))`")
 )
 
-// A manual that names a file or a command which is not there has begun to lie.
+// hasAnchor reports whether a Markdown page has a heading with this anchor.
+func hasAnchor(page []byte, anchor string) bool {
+	for _, title := range heading.FindAllStringSubmatch(strings.ToLower(string(page)), -1) {
+		if strings.ReplaceAll(punctuation.ReplaceAllString(title[1], ""), " ", "-") == anchor {
+			return true
+		}
+	}
+	return false
+}
+
+// Every link, file name and make target in the manuals must exist.
 func TestManualsNameWhatIsThere(t *testing.T) {
 	root := os.DirFS("../..")
 	makefile, err := fs.ReadFile(root, "Makefile")
@@ -42,7 +55,11 @@ func TestManualsNameWhatIsThere(t *testing.T) {
 			if strings.Contains(link[1], "://") {
 				continue
 			}
-			if _, err := fs.Stat(root, path.Join(path.Dir(name), link[1])); err != nil {
+			target := path.Join(path.Dir(name), cmp.Or(link[1], entry.Name()))
+			if page, _ := fs.ReadFile(root, target); link[2] != "" && !hasAnchor(page, link[2]) {
+				t.Errorf("%s links to #%s, which is no heading of %s", name, link[2], target)
+			}
+			if _, err := fs.Stat(root, target); err != nil {
 				t.Errorf("%s links to %s, which is not there", name, link[1])
 			}
 		}
