@@ -12,8 +12,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 )
 
-// FuzzJSON holds the reader to encoding/json: what it accepts, encoding/json reads as the same value, and what
-// it refuses is either not JSON or something that it is stricter about.
+// FuzzJSON checks that encoding/json accepts every body that the decoders accept, and reads the same values.
 func FuzzJSON(f *testing.F) {
 	for _, seed := range []string{
 		`{"a":[1,-2.5e+3,true,false,null,"x\u00e9\n\ud83d\ude00"],"b":{}}`, `""`, `0`, `-`, `01`, `1.`, `1e`, `[1,]`, `{"a":1,}`,
@@ -22,34 +21,23 @@ func FuzzJSON(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		r := jsonReader{data: data}
-		got, err := r.any()
+		_, err := decodeObject(data)
 		if err == nil {
-			err = r.end()
+			require.True(t, json.Valid(data) && utf8.Valid(data))
 		}
-		if err != nil {
-			if json.Valid(data) && utf8.Valid(data) {
-				require.True(t, stricter(data, err), "%q refused: %v", data, err)
-			}
-			_, _ = ReadSessionRequest(data)
-			return
+		var got, want wire.AgentRequest
+		if decode(data, &got) == nil {
+			require.NoError(t, err)
+			require.NoError(t, json.Unmarshal(data, &want))
+			require.Equal(t, want, got)
 		}
-		d := json.NewDecoder(strings.NewReader(string(data)))
-		d.UseNumber()
-		var want any
-		require.NoError(t, d.Decode(&want), "%q", data)
-		require.True(t, reflect.DeepEqual(want, got), "%q: %v is not %v", data, got, want)
-		_, _ = ReadSessionRequest(data)
-		var agent wire.AgentRequest
-		_ = decode(data, &agent)
+		if session, refusal := ReadSessionRequest(data); refusal == nil {
+			require.NoError(t, err)
+			var want wire.SessionRequest
+			require.NoError(t, json.Unmarshal(data, &want))
+			require.Equal(t, []any{want.AgentID, want.TriggerReason, want.MaxDuration}, []any{session.Agent, session.Reason, session.Seconds})
+		}
 	})
-}
-
-// stricter reports whether the refusal is one of those in which the reader goes beyond encoding/json.
-func stricter(data []byte, err error) bool {
-	text := err.Error()
-	return strings.Contains(text, "twice") || strings.Contains(text, "deeper") || strings.Contains(text, `\u without`) ||
-		strings.Contains(string(data), `\u`)
 }
 
 func TestMergePatchFollowsTheRFC(t *testing.T) {
@@ -92,37 +80,35 @@ func TestStringsAreWrittenAsJSON(t *testing.T) {
 
 func TestEscapesAreRead(t *testing.T) {
 	t.Parallel()
-	r := jsonReader{data: []byte(`"\"\\\/\b\f\n\r\t\u00e9\ud83d\ude00"`)}
-	text, err := r.str()
+	var text string
+	err := decode([]byte(`"\"\\\/\b\f\n\r\t\u00e9\ud83d\ude00"`), &text)
 	require.NoError(t, err)
 	require.Equal(t, "\"\\/\b\f\n\r\té😀", text)
 }
 
-// TestEachFieldOfARequestIsReadByHand asks for every field that there is.
-func TestEachFieldOfARequestIsReadByHand(t *testing.T) {
-	for _, f := range fieldsOf(delegationType).list {
-		var into wire.DelegationRequest
-		require.NotPanics(t, func() { _ = decode([]byte(`{"`+f.name+`":0}`), &into) }, f.name)
+func TestReadSessionRequestKnowsEveryOptionalField(t *testing.T) {
+	for _, f := range fieldsOf(reflect.TypeFor[wire.SessionRequest]()).list {
+		if f.optional {
+			_, err := ReadSessionRequest([]byte(`{"agent_id":"a","` + f.name + `":null}`))
+			require.NoError(t, err, f.name)
+		}
 	}
 }
 
-// FuzzADelegationIsReadLikeAnyBody: its own reader takes what that of all bodies takes, and refuses the rest in the same words.
-func FuzzADelegationIsReadLikeAnyBody(f *testing.F) {
-	for _, seed := range []string{
-		`{"principal_id":"ann@x","agent_id":"a","scopes":["b","a"],"duration_seconds":3600,"reason":"r","origin":"o","max_hops":2}`,
-		`{"principal_id":null}`, `{"reason":null,"origin":null,"max_hops":null,"scopes":null}`, `{"scopes":["a","a"," "]}`, `{"max_hops":1.5}`,
-		`{"reason":"a","reason":"b"}`, `{"Reason":"a"}`, `{"duration_seconds":"1"}`, `[]`, `{} x`, ``, `{"scopes":[1]}`, `{"agent_id":"\ud800"}`,
-	} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, body []byte) {
-		type other wire.DelegationRequest // not known to have a reader of its own
-		var quick wire.DelegationRequest
-		var slow other
-		err, want := decode(body, &quick), decode(body, &slow)
-		require.Equal(t, want, err)
-		if want == nil {
-			require.Equal(t, wire.DelegationRequest(slow), quick)
+func BenchmarkDecodeDelegation(b *testing.B) {
+	body := []byte(`{"principal_id":"user@example.com","agent_id":"inbox-assistant","scopes":["mail:read","mail:send"],"duration_seconds":3600,"reason":"triage"}`)
+	for b.Loop() {
+		if err := decode(body, new(wire.DelegationRequest)); err != nil {
+			b.Fatal(err)
 		}
-	})
+	}
+}
+
+func BenchmarkDecodeSession(b *testing.B) {
+	body := []byte(articleSession)
+	for b.Loop() {
+		if _, err := ReadSessionRequest(body); err != nil {
+			b.Fatal(err)
+		}
+	}
 }

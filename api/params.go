@@ -99,7 +99,7 @@ func (c *Call) OpenBody(into any) error {
 	if err := c.WantMedia(ContentTypeJSON); err != nil {
 		return err
 	}
-	return decodeFrom(&jsonReader{data: c.ctx.PostBody(), open: true}, into)
+	return decodeOpen(c.ctx.PostBody(), into)
 }
 
 // OptionalBody is body for routes that can do without.

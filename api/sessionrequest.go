@@ -1,11 +1,13 @@
 package api
 
 import (
+	"reflect"
+
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
 )
 
-// SessionRequest is wire.SessionRequest as read by hand: this is the hot path of fleets.
+// SessionRequest is a decoded wire.SessionRequest.
 type SessionRequest struct {
 	Agent, Principal, Reason string
 	Scopes                   identity.Scopes
@@ -14,76 +16,52 @@ type SessionRequest struct {
 	Approval                 string
 }
 
-func ReadSessionRequest(data []byte) (SessionRequest, error) {
-	var s SessionRequest
-	var seen uint8
-	r := jsonReader{data: data}
-	if r.next() == 0 {
-		return s, identity.Errorf(identity.CodeInvalid, "the request has no body").WithHint("send a JSON object")
-	}
-	text := func(to *string) error {
-		if r.null() {
-			return nil
-		}
-		value, err := r.str()
-		*to = value
-		return err
-	}
-	err := r.object(func(name []byte) (err error) {
-		var bit uint8
-		switch string(name) {
-		case "agent_id":
-			bit = 1
-			s.Agent, err = r.str()
-		case "principal_user_id":
-			bit = 2
-			err = text(&s.Principal)
-			if err == nil && s.Principal == "" && r.data[r.pos-1] == '"' {
-				err = r.fail("is empty; leave it out, or null, for an autonomous run")
-			}
-		case "requested_scopes":
-			bit = 4
-			var names []string
-			if names, err = r.strings(identity.MaxScopes); err == nil {
-				if s.Scopes, err = identity.NewScopes(names); err != nil {
-					err = r.fail("%v", err)
-				}
-			}
-		case "trigger_reason":
-			bit = 8
-			err = text(&s.Reason)
-		case "max_duration_seconds":
-			bit = 16
-			if !r.null() {
-				start := r.pos
-				if s.Seconds, err = r.integer(); err == nil && s.Seconds == 0 {
-					err = r.saysNothing(start)
-				}
-			}
-		case "audience":
-			bit = 32
-			s.Audience, err = r.strings(identity.MaxApplications)
-		case "approval_id":
-			bit = 64
-			err = text(&s.Approval)
-		default:
-			return r.fail("is unknown; the fields here are agent_id, principal_user_id, requested_scopes, trigger_reason, max_duration_seconds, audience, approval_id")
-		}
-		if err == nil && seen&bit != 0 {
-			return r.fail("is there twice")
-		}
-		seen |= bit
-		return err
-	})
-	if err == nil {
-		err = r.end()
-	}
-	if err != nil {
+// ReadSessionRequest decodes and validates a body. It avoids reflection, because it is on the path of a mint.
+func ReadSessionRequest(data []byte) (s SessionRequest, err error) {
+	if err := readJSON(data, s.read); err != nil {
 		return s, err
 	}
 	return s, s.Validate()
 }
 
+func (s *SessionRequest) read(r bodyReader) {
+	for r.Object(); r.More(); {
+		switch string(r.Bytes()) {
+		case "agent_id":
+			s.Agent = r.Text()
+		case "principal_user_id":
+			if r.Null() {
+				continue
+			}
+			if s.Principal = r.Text(); s.Principal == "" {
+				r.Fail("is empty; leave it out, or send null, for an autonomous run")
+			}
+		case "requested_scopes":
+			s.Scopes = r.scopes(identity.MaxScopes)
+		case "trigger_reason":
+			if !r.Null() {
+				s.Reason = r.Text()
+			}
+		case "max_duration_seconds":
+			if r.Null() {
+				continue
+			}
+			if s.Seconds = r.integer(); s.Seconds == 0 {
+				r.refuseZero()
+			}
+		case "audience":
+			s.Audience = r.appendStrings(nil, identity.MaxApplications)
+		case "approval_id":
+			if !r.Null() {
+				s.Approval = r.Text()
+			}
+		default:
+			r.refuseUnknown(reflect.TypeFor[wire.SessionRequest]())
+		}
+	}
+}
+
+// Validate checks the fields that do not depend on the state.
 func (s *SessionRequest) Validate() error {
 	switch {
 	case s.Agent == "":

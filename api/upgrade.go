@@ -36,11 +36,7 @@ func (c *Call) needs() fsm.Format {
 	if c.route.Request == nil || !hasLaterField(reflect.TypeOf(c.route.Request)) {
 		return need
 	}
-	r := &jsonReader{data: c.ctx.PostBody()}
-	if r.next() == 0 {
-		return need
-	}
-	body, err := r.any()
+	body, err := decodeObject(c.ctx.PostBody())
 	if err != nil {
 		return need // which the handler says
 	}

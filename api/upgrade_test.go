@@ -61,7 +61,7 @@ func TestAUsedLaterFieldIsFound(t *testing.T) {
 		`{"list":[{"old":"x"},{"new":""}]}`: 3,
 		`{"list":"new"}`:                    0,
 	} {
-		value, err := (&jsonReader{data: []byte(body)}).any()
+		value, err := decodeObject([]byte(body))
 		require.NoError(t, err)
 		require.Equal(t, want, fieldsNeed(reflect.TypeFor[request](), value), body)
 	}

@@ -40,8 +40,12 @@ type Assertion struct {
 
 // assertionUse: clients hardly ever set a typ but "JWT", and may set the one that keeps assertions apart from all
 // other tokens (draft-ietf-oauth-rfc7523bis).
-func assertionUse() *use {
-	return &use{what: "client assertion", maxBytes: MaxAssertionBytes, types: []string{"JWT", "jwt", "client-authentication+jwt"}}
+var assertionUse = &use{
+	what: "client assertion", maxBytes: MaxAssertionBytes, types: []string{"JWT", "jwt", "client-authentication+jwt"},
+	// RFC 7523 section 3 does not require iat. Here it determines which nodes can know about an earlier use.
+	required: claimIssuer | claimSubject | claimAudience | claimExpires | claimIssuedAt | claimJTI,
+	// These mark an ID token, a DPoP proof, a logout token, or one of our own.
+	foreign: []string{"nonce", "azp", "at_hash", "c_hash", "s_hash", "htm", "htu", "ath", "events", "anc"},
 }
 
 // AssertionClient reads which client an assertion is about WITHOUT VERIFYING IT, so that the client's keys can be
@@ -57,33 +61,7 @@ func AssertionClient(token []byte) (clientID string, err error) {
 
 // readAssertion reads all that can be known without a key.
 func readAssertion(token []byte, t *compact, c *claims) error {
-	if err := t.parse(token, assertionUse()); err != nil {
-		return err
-	}
-	s := scan(t.payload)
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
-		}
-		switch name {
-		case "nonce", "azp", "at_hash", "c_hash", "s_hash", "htm", "htu", "ath", "events", "anc":
-			// An ID token, a DPoP proof, a logout token, or one of our own.
-			s.refuse(ReasonType, "claim %q does not belong into a client assertion", name)
-		default:
-			if !c.read(name, &s) {
-				s.skip()
-			}
-		}
-	}
-	s.end()
-	if s.err != nil {
-		return within("payload", s.err)
-	}
-	// RFC 7523 section 3 can do without iat. Here it tells who can know whether the assertion was used before.
-	if err := c.require(claimIssuer | claimSubject | claimAudience | claimExpires | claimIssuedAt | claimJTI); err != nil {
+	if err := c.parse(token, t, assertionUse, nil); err != nil {
 		return err
 	}
 	switch {
@@ -91,8 +69,6 @@ func readAssertion(token []byte, t *compact, c *claims) error {
 		return refuse(ReasonIssuer, `"iss" and "sub" must both be the client's id`)
 	case identity.ValidName(c.subject) != nil:
 		return refuse(ReasonSubject, `"sub" is no client's id`)
-	case len(c.jti) > MaxJTI:
-		return malformed(`"jti" has %d bytes; at most %d are allowed`, len(c.jti), MaxJTI)
 	}
 	return nil
 }

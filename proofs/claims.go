@@ -1,7 +1,8 @@
 package proofs
 
 import (
-	"strings"
+	"bytes"
+	"slices"
 	"time"
 
 	"github.com/deputy-id/deputy/identity"
@@ -44,7 +45,7 @@ type claims struct {
 }
 
 // read takes the value of a registered claim and reports whether the claim is one.
-func (c *claims) read(name string, s *scanner) bool {
+func (c *claims) read(name string, s scanner) bool {
 	switch name {
 	case "iss":
 		c.issuer = s.claim(name)
@@ -73,51 +74,54 @@ func (c *claims) read(name string, s *scanner) bool {
 	return true
 }
 
-// readMembers parses a token and calls read for each member of its payload, which has to take the value. Errors are *Error.
-func (t *compact) readMembers(token []byte, u *use, read func(name string, s *scanner)) error {
+// parse reads a token into t and c without verifying it. If extra is not nil, it gets each claim that is not registered,
+// and must consume the value. Errors are *Error.
+func (c *claims) parse(token []byte, t *compact, u *use, extra func(name string, s scanner)) error {
 	if err := t.parse(token, u); err != nil {
 		return err
 	}
 	s := scan(t.payload)
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
+	for s.Object(); s.More(); {
+		switch name := s.Text(); {
+		case c.read(name, s):
+		case slices.Contains(u.foreign, name):
+			s.refuse(ReasonType, "claim %q is not allowed in the %s", name, u.what)
+		case extra != nil:
+			extra(name, s)
+		default:
+			s.Skip()
 		}
-		read(name, &s)
 	}
-	s.end()
-	if s.err != nil {
-		return within("payload", s.err)
+	if err := s.end(); err != nil {
+		return within("payload", err)
+	}
+	if err := c.require(u.required); err != nil {
+		return err
+	}
+	if u.required&claimJTI != 0 && len(c.jti) > MaxJTI {
+		return malformed(`"jti" has %d bytes; at most %d are allowed`, len(c.jti), MaxJTI)
 	}
 	return nil
 }
 
 // claim reads a string of one to maxClaim bytes.
-func (s *scanner) claim(name string) string {
-	if s.peek() != '"' {
-		s.fail("%q must be a string", name)
-		return ""
-	}
-	value := s.string()
-	if s.err == nil && (value == "" || len(value) > maxClaim) {
+func (s scanner) claim(name string) string {
+	value := s.stringOf(name)
+	if value == "" || len(value) > maxClaim {
 		s.fail("%q has %d bytes; it must have 1 to %d", name, len(value), maxClaim)
 	}
 	return value
 }
 
 // readAudience reads one string, or an array of them (RFC 7519 section 4.1.3).
-func (c *claims) readAudience(s *scanner) {
+func (c *claims) readAudience(s scanner) {
 	c.audience = 0
-	if s.peek() != '[' {
+	if s.Peek() != '[' {
 		c.audiences[0] = s.claim("aud")
 		c.audience = 1
 		return
 	}
-	s.open('[')
-	for s.element(c.audience) {
+	for s.Array(); s.More(); {
 		if c.audience == maxAudiences {
 			s.fail(`"aud" has more than %d values`, maxAudiences)
 			return
@@ -130,22 +134,18 @@ func (c *claims) readAudience(s *scanner) {
 	}
 }
 
-// date reads a NumericDate (RFC 7519 section 2) and cuts off its fraction. An exponent is a second spelling that
-// nobody uses.
-func (s *scanner) date(name string) int64 {
-	if c := s.peek(); (c < '0' || c > '9') && c != '-' {
+// date reads a NumericDate (RFC 7519 section 2) and cuts off its fraction. It refuses exponents, which no issuer uses.
+func (s scanner) date(name string) int64 {
+	if s.Peek() != '0' {
 		s.fail("%q must be a number of seconds since the epoch", name)
 		return 0
 	}
-	text := s.number()
-	if s.err != nil {
-		return 0
-	}
-	if strings.ContainsAny(text, "-eE") {
+	text := s.Number()
+	if bytes.ContainsAny(text, "-eE") {
 		s.fail("%q must be a number of seconds since the epoch without sign or exponent", name)
 		return 0
 	}
-	whole, _, _ := strings.Cut(text, ".")
+	whole, _, _ := bytes.Cut(text, []byte("."))
 	n := int64(0)
 	for i := 0; i < len(whole); i++ {
 		if n = n*10 + int64(whole[i]-'0'); n > maxTime {

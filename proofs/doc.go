@@ -2,7 +2,7 @@
 // ID tokens (OpenID Connect Core) and DPoP proofs (RFC 9449), with the public keys by which they are checked (RFC
 // 7517). What Deputy signs itself is the matter of package tokens.
 //
-// It is a room without doors: no I/O, no clock, no module but the standard library. Keys, rules and the time are
+// The package does no I/O and reads no clock. It reads JSON through package strictjson. Keys, rules and the time are
 // passed in; what comes out is a typed result or an *Error with a stable Reason.
 //
 //	client assertion   AssertionClient ─► its keys ─► AssertionRules.Verify ─► Memory.Use

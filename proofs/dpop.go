@@ -42,8 +42,9 @@ type Proof struct {
 	Algorithm  Algorithm
 }
 
-func proofUse() *use {
-	return &use{what: "DPoP proof", maxBytes: MaxProofBytes, types: []string{"dpop+jwt"}, typed: true, embedsKey: true}
+var proofUse = &use{
+	what: "DPoP proof", maxBytes: MaxProofBytes, types: []string{"dpop+jwt"}, typed: true, embedsKey: true,
+	required: claimJTI | claimIssuedAt,
 }
 
 // proofClaims are those of a DPoP proof.
@@ -82,24 +83,7 @@ func (r *ProofRules) Verify(proof []byte, now identity.Instant) (*Proof, error) 
 }
 
 func readProof(proof []byte, t *compact, c *proofClaims) error {
-	if err := t.parse(proof, proofUse()); err != nil {
-		return err
-	}
-	s := scan(t.payload)
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
-		}
-		c.read(name, &s)
-	}
-	s.end()
-	if s.err != nil {
-		return within("payload", s.err)
-	}
-	if err := c.require(claimJTI | claimIssuedAt); err != nil {
+	if err := c.parse(proof, t, proofUse, c.read); err != nil {
 		return err
 	}
 	switch {
@@ -107,15 +91,13 @@ func readProof(proof []byte, t *compact, c *proofClaims) error {
 		return refuse(ReasonMissing, `claim "htm" is missing`)
 	case c.htu == "":
 		return refuse(ReasonMissing, `claim "htu" is missing`)
-	case len(c.jti) > MaxJTI:
-		return malformed(`"jti" has %d bytes; at most %d are allowed`, len(c.jti), MaxJTI)
 	case len(c.nonce) > maxNonce:
 		return malformed(`"nonce" has %d bytes; at most %d are allowed`, len(c.nonce), maxNonce)
 	}
 	return nil
 }
 
-func (c *proofClaims) read(name string, s *scanner) {
+func (c *proofClaims) read(name string, s scanner) {
 	switch name {
 	case "htm":
 		c.htm = s.claim(name)
@@ -126,9 +108,7 @@ func (c *proofClaims) read(name string, s *scanner) {
 	case "nonce":
 		c.nonce = s.claim(name)
 	default:
-		if !c.claims.read(name, s) {
-			s.skip()
-		}
+		s.Skip()
 	}
 }
 

@@ -37,8 +37,9 @@ func (g *IdentityGrant) Use() Use {
 	return Use{Key: ReplayKey("identity grant", g.Issuer, g.JTI), Until: g.Expires.Add(Skew), Issued: g.IssuedAt}
 }
 
-func identityGrantUse() *use {
-	return &use{what: "identity assertion grant", maxBytes: MaxIDTokenBytes, types: []string{"oauth-id-jag+jwt"}, typed: true, thumbprints: true}
+var identityGrantUse = &use{
+	what: "identity assertion grant", maxBytes: MaxIDTokenBytes, types: []string{"oauth-id-jag+jwt"}, typed: true, thumbprints: true,
+	required: claimIssuer | claimSubject | claimAudience | claimExpires | claimIssuedAt | claimJTI,
 }
 
 type grantClaims struct {
@@ -60,10 +61,7 @@ func IdentityGrantIssuer(token []byte) (issuer string, err error) {
 }
 
 func readIdentityGrant(token []byte, t *compact, c *grantClaims) error {
-	if err := t.readMembers(token, identityGrantUse(), c.read); err != nil {
-		return err
-	}
-	if err := c.require(claimIssuer | claimSubject | claimAudience | claimExpires | claimIssuedAt | claimJTI); err != nil {
+	if err := c.parse(token, t, identityGrantUse, c.read); err != nil {
 		return err
 	}
 	switch {
@@ -71,13 +69,11 @@ func readIdentityGrant(token []byte, t *compact, c *grantClaims) error {
 		return refuse(ReasonMissing, `claim "client_id" is missing`)
 	case len(c.subject) > MaxSubject || !printable(c.subject):
 		return refuse(ReasonSubject, `"sub" must have 1 to %d characters of ASCII`, MaxSubject)
-	case len(c.jti) > MaxJTI:
-		return malformed(`"jti" has %d bytes; at most %d are allowed`, len(c.jti), MaxJTI)
 	}
 	return nil
 }
 
-func (c *grantClaims) read(name string, s *scanner) {
+func (c *grantClaims) read(name string, s scanner) {
 	switch name {
 	case "client_id":
 		c.clientID = s.claim(name)
@@ -97,19 +93,16 @@ func (c *grantClaims) read(name string, s *scanner) {
 		// Each narrows what was granted, in ways that are not known here: to pass over one would widen it.
 		s.refuse(ReasonType, "claim %q is not supported", name)
 	default:
-		if !c.claims.read(name, s) {
-			s.skip()
-		}
+		s.Skip()
 	}
 }
 
-func (c *grantClaims) readResources(s *scanner) {
-	if s.peek() != '[' {
+func (c *grantClaims) readResources(s scanner) {
+	if s.Peek() != '[' {
 		c.resources = []string{s.claim("resource")}
 		return
 	}
-	s.open('[')
-	for s.element(len(c.resources)) {
+	for s.Array(); s.More(); {
 		if len(c.resources) == maxGrantResources {
 			s.fail(`"resource" has more than %d values`, maxGrantResources)
 			return
@@ -119,21 +112,16 @@ func (c *grantClaims) readResources(s *scanner) {
 }
 
 // readConfirmation takes a key's thumbprint (RFC 9449 section 6.1) and no other kind of confirmation.
-func (c *grantClaims) readConfirmation(s *scanner) {
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
-		}
+func (c *grantClaims) readConfirmation(s scanner) {
+	for s.Object(); s.More(); {
+		name := s.Text()
 		if name != "jkt" {
 			s.fail(`"cnf" may hold "jkt" only`)
 			return
 		}
 		c.confirmation = s.claim(name)
 	}
-	if s.err == nil && c.confirmation == "" {
+	if c.confirmation == "" {
 		s.fail(`"cnf" must hold "jkt"`)
 	}
 }

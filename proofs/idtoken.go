@@ -73,8 +73,11 @@ func (p *Party) Allows(issuer, clientID string) bool {
 }
 
 // idTokenUse: issuers set no typ, or "JWT". Entra ID and AD FS send x5t beside kid.
-func idTokenUse() *use {
-	return &use{what: "ID token", maxBytes: MaxIDTokenBytes, types: []string{"JWT", "jwt"}, thumbprints: true}
+var idTokenUse = &use{
+	what: "ID token", maxBytes: MaxIDTokenBytes, types: []string{"JWT", "jwt"}, thumbprints: true,
+	required: claimIssuer | claimSubject | claimAudience | claimExpires | claimIssuedAt,
+	// These mark an access token, a logout token, a DPoP proof, or one of our own.
+	foreign: []string{"scope", "scp", "events", "htm", "htu", "anc"},
 }
 
 // idClaims are those of an ID token.
@@ -97,24 +100,7 @@ func IDTokenIssuer(token []byte) (issuer string, err error) {
 }
 
 func readIDToken(token []byte, t *compact, c *idClaims) error {
-	if err := t.parse(token, idTokenUse()); err != nil {
-		return err
-	}
-	s := scan(t.payload)
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
-		}
-		c.read(name, &s)
-	}
-	s.end()
-	if s.err != nil {
-		return within("payload", s.err)
-	}
-	if err := c.require(claimIssuer | claimSubject | claimAudience | claimExpires | claimIssuedAt); err != nil {
+	if err := c.parse(token, t, idTokenUse, c.read); err != nil {
 		return err
 	}
 	if len(c.subject) > MaxSubject || !printable(c.subject) {
@@ -123,8 +109,8 @@ func readIDToken(token []byte, t *compact, c *idClaims) error {
 	return nil
 }
 
-// read takes the value of any claim.
-func (c *idClaims) read(name string, s *scanner) {
+// read consumes the value of a claim that is not registered.
+func (c *idClaims) read(name string, s scanner) {
 	switch name {
 	case "email":
 		if c.email = s.claim(name); len(c.email) > MaxEmail {
@@ -140,25 +126,20 @@ func (c *idClaims) read(name string, s *scanner) {
 		c.readMayAct(s)
 	case "typ", "token_use":
 		// Keycloak and Cognito sign access tokens with the same key and header, and say here what a token is for.
-		if kind := s.headerText(name); s.err == nil && kind != "ID" && kind != "id" {
+		if kind := s.stringOf(name); kind != "ID" && kind != "id" {
 			s.refuse(ReasonType, "claim %q says that it is not an ID token", name)
 		}
-	case "scope", "scp", "events", "htm", "htu", "anc":
-		// An access token, a logout token, a DPoP proof, or one of our own.
-		s.refuse(ReasonType, "claim %q does not belong into an ID token", name)
 	default:
-		if !c.claims.read(name, s) {
-			s.skip()
-		}
+		s.Skip()
 	}
 }
 
 // verified reads a boolean; some issuers write it as a string.
-func (s *scanner) verified() bool {
-	if s.peek() != '"' {
-		return s.boolean()
+func (s scanner) verified() bool {
+	if s.Peek() != '"' {
+		return s.Bool()
 	}
-	text := s.string()
+	text := s.Text()
 	if text != "true" && text != "false" {
 		s.fail(`"email_verified" must be true or false`)
 	}
@@ -167,15 +148,10 @@ func (s *scanner) verified() bool {
 
 // readMayAct refuses a party that is described in ways which can't be judged, as to pass over one would widen who may
 // act.
-func (c *idClaims) readMayAct(s *scanner) {
+func (c *idClaims) readMayAct(s scanner) {
 	c.mayAct = &Party{}
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
-		}
+	for s.Object(); s.More(); {
+		name := s.Text()
 		switch name {
 		case "sub":
 			c.mayAct.Subject = s.claim(name)
@@ -187,7 +163,7 @@ func (c *idClaims) readMayAct(s *scanner) {
 			s.fail(`"may_act" may hold "sub", "client_id" and "iss" only`)
 		}
 	}
-	if s.err == nil && c.mayAct.Subject == "" && c.mayAct.ClientID == "" {
+	if c.mayAct.Subject == "" && c.mayAct.ClientID == "" {
 		s.fail(`"may_act" must hold "sub" or "client_id"`)
 	}
 }

@@ -14,9 +14,8 @@ import (
 // value reads one value and nothing else.
 func value(text string) error {
 	s := scan(text)
-	s.skip()
-	s.end()
-	return s.err
+	s.Skip()
+	return s.end()
 }
 
 func TestStringsLoseTheirEscapes(t *testing.T) {
@@ -25,9 +24,8 @@ func TestStringsLoseTheirEscapes(t *testing.T) {
 		`"\ud83d\ude00\ud83d\ude00"`: "😀😀", `"\uFFFF"`: "\uffff",
 	} {
 		s := scan(" \t\r\n" + text + " ")
-		require.Equal(t, want, s.string())
-		s.end()
-		require.NoError(t, s.err, text)
+		require.Equal(t, want, s.Text())
+		require.NoError(t, s.end(), text)
 	}
 }
 
@@ -73,8 +71,8 @@ func FuzzJSON(f *testing.F) {
 		require.NoError(t, json.Unmarshal([]byte(text), &v))
 		requireNoNameTwice(t, text)
 		s := scan(text)
-		if s.peek() == '"' {
-			require.Equal(t, v, s.string())
+		if s.Peek() == '"' {
+			require.Equal(t, v, s.Text())
 		}
 	})
 }

@@ -41,18 +41,20 @@ const (
 	maxSignature = maxModulusBits / 8
 	// maxKID bounds a key's name: a thumbprint, a UUID, or a URL at most.
 	maxKID = 256
-	// room is what fits on the stack when a segment is decoded: all of a usual token.
-	room = 2 << 10
+	// stackBytes is what fits on the stack when a segment is decoded: all of a usual token.
+	stackBytes = 2 << 10
 )
 
-// use is what tokens of one kind look like before their claims.
+// use describes one kind of token.
 type use struct {
 	what        string   // in messages
 	maxBytes    int      // of the whole token
 	types       []string // what typ may be
 	typed       bool     // typ must be there
 	embedsKey   bool     // the header carries the key, as `jwk`
-	thumbprints bool     // x5t and x5t#S256 are passed over
+	thumbprints bool     // x5t and x5t#S256 are ignored
+	required    int      // registered claims that must be present, as bits
+	foreign     []string // claims that mark a token of another kind
 }
 
 // compact is a JWS in compact form (RFC 7515 section 7.1) whose signature has not been looked at.
@@ -115,7 +117,7 @@ func notBase64(what string) error {
 
 // decode copies once for what fits on the stack.
 func decode(text []byte) (string, error) {
-	var near [room]byte
+	var near [stackBytes]byte
 	buffer := near[:]
 	if n := segment.DecodedLen(len(text)); n > len(buffer) {
 		buffer = make([]byte, n)
@@ -133,23 +135,18 @@ func (t *compact) readHeader(text string, u *use) error {
 	s := scan(text)
 	typ, alg := "", ""
 	hasTyp, hasAlg := false, false
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
-		}
+	for s.Object(); s.More(); {
+		name := s.Text()
 		switch name {
 		case "alg":
-			alg, hasAlg = s.headerText(name), true
+			alg, hasAlg = s.stringOf(name), true
 		case "typ":
-			typ, hasTyp = s.headerText(name), true
+			typ, hasTyp = s.stringOf(name), true
 		case "cty":
-			s.headerText(name)
+			s.stringOf(name)
 		case "kid":
-			t.kid, t.hasKID = s.headerText(name), true
-			if s.err == nil && (t.kid == "" || len(t.kid) > maxKID) {
+			t.kid, t.hasKID = s.stringOf(name), true
+			if t.kid == "" || len(t.kid) > maxKID {
 				s.fail(`"kid" has %d bytes; it must have 1 to %d`, len(t.kid), maxKID)
 			}
 		case "jwk":
@@ -157,29 +154,28 @@ func (t *compact) readHeader(text string, u *use) error {
 				s.refuse(ReasonHeader, `a %s must not bring a key along ("jwk"); name a registered one with "kid"`, u.what)
 				break
 			}
-			t.jwk.read(&s)
+			t.jwk.read(s)
 		case "x5t", "x5t#S256":
 			if !u.thumbprints {
 				s.refuse(ReasonHeader, `header member %q is not allowed; name the key with "kid"`, name)
 				break
 			}
-			s.headerText(name)
+			s.stringOf(name)
 		case "crit", "b64", "zip", "jku", "x5u", "x5c":
 			s.refuse(ReasonHeader, "header member %q is not allowed", name)
 		default:
 			if known := sameLetters(name, "alg", "typ", "cty", "kid", "jwk", "crit", "b64", "zip", "jku", "x5u", "x5c", "x5t"); known != "" {
 				s.fail("%q is spelled in another case", known)
 			}
-			s.skip()
+			s.Skip()
 		}
 	}
-	s.end()
 	if text[0] != '{' || text[len(text)-1] != '}' {
 		// It is allowed by RFC 8259, but some readers check the signature over the header without it.
 		s.fail("there is white space around it")
 	}
-	if s.err != nil {
-		return within("header", s.err)
+	if err := s.end(); err != nil {
+		return within("header", err)
 	}
 	// What it was made for comes first: "this is an access token" says more than "its algorithm is wrong".
 	if hasTyp && !slices.Contains(u.types, typ) || !hasTyp && u.typed {
@@ -199,14 +195,6 @@ func absent(u *use) string {
 		return ""
 	}
 	return " or absent"
-}
-
-func (s *scanner) headerText(name string) string {
-	if s.peek() != '"' {
-		s.fail("%q must be a string", name)
-		return ""
-	}
-	return s.string()
 }
 
 // within says in which part of a token something malformed was found.

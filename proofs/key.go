@@ -84,40 +84,35 @@ type jwk struct {
 }
 
 // read takes the value of a JWK. Errors stick to the scanner.
-func (j *jwk) read(s *scanner) {
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
-		}
+func (j *jwk) read(s scanner) {
+	for s.Object(); s.More(); {
+		name := s.Text()
 		j.member(name, s)
 	}
 	j.there = true
 }
 
 // member takes the value of one member.
-func (j *jwk) member(name string, s *scanner) {
+func (j *jwk) member(name string, s scanner) {
 	switch name {
 	case "kty":
-		j.kty = s.headerText(name)
+		j.kty = s.stringOf(name)
 	case "crv":
-		j.crv = s.headerText(name)
+		j.crv = s.stringOf(name)
 	case "x":
-		j.x = s.headerText(name)
+		j.x = s.stringOf(name)
 	case "y":
-		j.y = s.headerText(name)
+		j.y = s.stringOf(name)
 	case "n":
-		j.n = s.headerText(name)
+		j.n = s.stringOf(name)
 	case "e":
-		j.e = s.headerText(name)
+		j.e = s.stringOf(name)
 	case "alg":
-		j.alg, j.hasAlg = s.headerText(name), true
+		j.alg, j.hasAlg = s.stringOf(name), true
 	case "kid":
-		j.kid, j.hasKID = s.headerText(name), true
+		j.kid, j.hasKID = s.stringOf(name), true
 	case "use":
-		j.use, j.hasUse = s.headerText(name), true
+		j.use, j.hasUse = s.stringOf(name), true
 	case "key_ops":
 		j.readOps(s)
 	default:
@@ -126,7 +121,7 @@ func (j *jwk) member(name string, s *scanner) {
 		} else if known := sameLetters(name, "kty", "crv", "x", "y", "n", "e", "alg", "kid", "use", "key_ops"); known != "" {
 			s.fail("%q is spelled in another case", known)
 		}
-		s.skip()
+		s.Skip()
 	}
 }
 
@@ -145,16 +140,16 @@ func sameLetters(name string, names ...string) string {
 const maxOps = 8
 
 // readOps wants an array of different strings.
-func (j *jwk) readOps(s *scanner) {
+func (j *jwk) readOps(s scanner) {
 	j.hasOps, j.verifies = true, false
 	var ops [maxOps]string
-	s.open('[')
-	for n := 0; s.element(n); n++ {
+	s.Array()
+	for n := 0; s.More(); n++ {
 		if n == maxOps {
 			s.fail(`"key_ops" has more than %d values`, maxOps)
 			return
 		}
-		ops[n] = s.headerText("key_ops")
+		ops[n] = s.stringOf("key_ops")
 		for _, earlier := range ops[:n] {
 			if earlier == ops[n] {
 				s.fail(`"key_ops" holds a value twice`)

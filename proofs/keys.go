@@ -83,38 +83,32 @@ func readKeys(text string, lenient bool) ([]jwk, error) {
 	var single jwk
 	var set []jwk
 	isSet := false
-	var o object
-	s.open('{')
-	for {
-		name, ok := s.member(&o)
-		if !ok {
-			break
-		}
+	for s.Object(); s.More(); {
+		name := s.Text()
 		if name != "keys" {
 			if sameLetters(name, "keys") != "" {
 				s.fail(`"keys" is spelled in another case`)
 			}
-			single.member(name, &s)
+			single.member(name, s)
 			continue
 		}
 		isSet = true
-		if s.peek() != '[' {
+		if s.Peek() != '[' {
 			s.fail(`"keys" must be an array of keys`)
 		}
-		s.open('[')
-		for n := 0; s.element(n); n++ {
+		s.Array()
+		for n := 0; s.More(); n++ {
 			if n == MaxKeys {
 				s.fail("there are more than %d keys", MaxKeys)
 				break
 			}
 			set = append(set, jwk{})
-			set[n].read(&s)
+			set[n].read(s)
 		}
 	}
-	s.end()
-	switch {
-	case s.err != nil:
-		return nil, s.err
+	switch err := s.end(); {
+	case err != nil:
+		return nil, err
 	case isSet && single.private != "":
 		_, err := single.public()
 		return nil, err

@@ -9,8 +9,9 @@ type RevocationTokenRules struct {
 	Audiences []string // of this server, of which one must be in aud
 }
 
-func revocationUse() *use {
-	return &use{what: "revocation token", maxBytes: MaxAssertionBytes, types: []string{"global-token-revocation+jwt"}, typed: true, thumbprints: true}
+var revocationUse = &use{
+	what: "revocation token", maxBytes: MaxAssertionBytes, types: []string{"global-token-revocation+jwt"}, typed: true, thumbprints: true,
+	required: claimIssuer | claimAudience | claimExpires | claimIssuedAt | claimJTI,
 }
 
 // RevocationTokenIssuer reads who claims to have made one WITHOUT VERIFYING IT, so that the issuer's keys can be looked up.
@@ -18,32 +19,17 @@ func revocationUse() *use {
 func RevocationTokenIssuer(token []byte) (issuer string, err error) {
 	var t compact
 	var c claims
-	if err := readRevocationToken(token, &t, &c); err != nil {
+	if err := c.parse(token, &t, revocationUse, nil); err != nil {
 		return "", err
 	}
 	return c.issuer, nil
-}
-
-func readRevocationToken(token []byte, t *compact, c *claims) error {
-	err := t.readMembers(token, revocationUse(), func(name string, s *scanner) {
-		if !c.read(name, s) {
-			s.skip()
-		}
-	})
-	if err != nil {
-		return err
-	}
-	if len(c.jti) > MaxJTI {
-		return malformed(`"jti" has %d bytes; at most %d are allowed`, len(c.jti), MaxJTI)
-	}
-	return c.require(claimIssuer | claimAudience | claimExpires | claimIssuedAt | claimJTI)
 }
 
 // Verify checks the token against the issuer's keys. What it returns is to be used once. Errors are *Error.
 func (r *RevocationTokenRules) Verify(token []byte, now identity.Instant, keys *Keys) (*Assertion, error) {
 	var t compact
 	var c claims
-	if err := readRevocationToken(token, &t, &c); err != nil {
+	if err := c.parse(token, &t, revocationUse, nil); err != nil {
 		return nil, err
 	}
 	if c.issuer != r.Issuer {

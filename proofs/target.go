@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -102,10 +103,14 @@ func normalPath(path string) (string, bool) {
 	for i := 0; i < len(path); i++ {
 		switch c := path[i]; {
 		case c == '%':
-			if len(path)-i < 3 || unhex(path[i+1]) < 0 || unhex(path[i+2]) < 0 {
+			if len(path)-i < 3 {
 				return "", false
 			}
-			c = byte(unhex(path[i+1])<<4 | unhex(path[i+2]))
+			code, err := strconv.ParseUint(path[i+1:i+3], 16, 8)
+			if err != nil {
+				return "", false
+			}
+			c = byte(code)
 			if unreserved(c) {
 				plain.WriteByte(c)
 			} else {

@@ -18,8 +18,10 @@ type WorkloadRules struct {
 	Audiences []string // of this server: every value of aud must be one, or others could use here what they were sent
 }
 
-func workloadUse() *use {
-	return &use{what: "workload's token", maxBytes: MaxIDTokenBytes, types: []string{"JWT", "jwt", "JOSE"}, thumbprints: true}
+var workloadUse = &use{
+	what: "workload's token", maxBytes: MaxIDTokenBytes, types: []string{"JWT", "jwt", "JOSE"}, thumbprints: true,
+	required: claimSubject | claimAudience | claimExpires,
+	foreign:  []string{"nonce", "at_hash", "c_hash", "scope", "scp", "htm", "htu", "ath", "events", "anc"},
 }
 
 // WorkloadSubject reads whose token it claims to be WITHOUT VERIFYING IT, so that the keys can be looked up. Errors are
@@ -27,34 +29,17 @@ func workloadUse() *use {
 func WorkloadSubject(token []byte) (issuer, subject string, err error) {
 	var t compact
 	var c claims
-	if err := readWorkload(token, &t, &c); err != nil {
+	if err := c.parse(token, &t, workloadUse, nil); err != nil {
 		return "", "", err
 	}
 	return c.issuer, c.subject, nil
-}
-
-func readWorkload(token []byte, t *compact, c *claims) error {
-	err := t.readMembers(token, workloadUse(), func(name string, s *scanner) {
-		switch name {
-		case "nonce", "at_hash", "c_hash", "scope", "scp", "htm", "htu", "ath", "events", "anc":
-			s.refuse(ReasonType, "claim %q does not belong into a workload's token", name)
-		default:
-			if !c.read(name, s) {
-				s.skip()
-			}
-		}
-	})
-	if err != nil {
-		return err
-	}
-	return c.require(claimSubject | claimAudience | claimExpires)
 }
 
 // Verify checks the token against the platform's keys, and returns the place of the set that has its key. Errors are *Error.
 func (r *WorkloadRules) Verify(token []byte, now identity.Instant, keys ...*Keys) (set int, err error) {
 	var t compact
 	var c claims
-	if err := readWorkload(token, &t, &c); err != nil {
+	if err := c.parse(token, &t, workloadUse, nil); err != nil {
 		return 0, err
 	}
 	if _, set, err = t.verify(keys); err != nil {

@@ -28,6 +28,10 @@ var layers = []layer{
 		reason: "how tests were built knows nothing of what they test",
 	},
 	{
+		dir:    "internal/strictjson",
+		reason: "the JSON reader serves request bodies and tokens alike, so it knows neither",
+	},
+	{
 		dir:    "internal/machine",
 		reason: "what the operating system says of the machine depends on nothing that runs on it",
 	},
@@ -48,7 +52,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "proofs",
-		mayImport: []string{"identity"},
+		mayImport: []string{"identity", "internal/strictjson"},
 		reason:    "what others have made is judged by what is passed in, keys, rules and the time, and by nothing else; were it to know the log or the network, a forged token could reach them",
 	},
 	{
@@ -107,7 +111,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "api",
-		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api/wire"},
+		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api/wire", "internal/strictjson"},
 		reason:    "handlers use the layers below and are wired from above; importing server would close the circle",
 	},
 	{
@@ -362,19 +366,21 @@ var restrictions = []restricted{
 
 // stdlibOnly are packages that import the standard library and the packages they may, but no other module than besides has.
 var stdlibOnly = map[string]string{
-	"identity":     "the domain must outlive every dependency",
-	"proofs":       "what reads the bytes of strangers is to be read in full, and to mean what the RFCs say rather than what a library took them for",
-	"policy":       "client imports it through tokens, and must not bring dependencies",
-	"policy/cedar": "what decides about authority is to be read in full; of other people's code there is the language that policies are written in, and nothing else",
-	"revocation":   "the set is on every hot path and holds the promise of the project; nobody else's code belongs there",
-	"sessions":     "it is filled at every mint and bounded by bytes that it counts itself",
-	"api/wire":     "wire types are linked into other people's programs",
-	"client":       "a client is linked into other people's programs and brings them no dependency",
+	"internal/strictjson": "client links it through proofs, so it may add only jsontext, which has no dependencies",
+	"identity":            "the domain must outlive every dependency",
+	"proofs":              "what reads the bytes of strangers is to be read in full, and to mean what the RFCs say rather than what a library took them for",
+	"policy":              "client imports it through tokens, and must not bring dependencies",
+	"policy/cedar":        "what decides about authority is to be read in full; of other people's code there is the language that policies are written in, and nothing else",
+	"revocation":          "the set is on every hot path and holds the promise of the project; nobody else's code belongs there",
+	"sessions":            "it is filled at every mint and bounded by bytes that it counts itself",
+	"api/wire":            "wire types are linked into other people's programs",
+	"client":              "a client is linked into other people's programs and adds no dependency of its own",
 }
 
 // besides are the modules that such a package imports all the same.
 var besides = map[string][]string{
-	"policy/cedar": {"github.com/cedar-policy/cedar-go"},
+	"internal/strictjson": {"github.com/go-json-experiment/json/jsontext"},
+	"policy/cedar":        {"github.com/cedar-policy/cedar-go"},
 }
 
 // noOutside are packages of the standard library that a package without I/O does not import.
