@@ -20,24 +20,20 @@ const (
 
 // agentAccess says which scopes an agent can have right now, where each comes from, and what stands in the way
 // of the rest. It follows the rules of package policy, one agent's worth of them.
-func (a *handlers) agentAccess(c *api.Call) error {
-	agent, err := findAgent(c)
-	if err != nil {
-		return err
-	}
-	delegations := c.View().Delegations(fsm.DelegationFilter{Agent: agent.Name, ActiveAt: c.Now()}, "", accessDelegations+1)
+func (a *handlers) agentAccess(c *api.Call, agent *identity.Agent) error {
+	active := c.View().Delegations(fsm.DelegationFilter{Agent: agent.Name, ActiveAt: c.Now()}, "", accessDelegations+1)
 	access := wire.Access{
 		AgentID: agent.Name, AgentType: string(agent.Type), Status: agent.Status,
 		Applications: api.NonNil(agent.Applications), Scopes: []wire.ScopeAccess{}, Policies: []wire.AccessPolicy{},
-		Truncated: len(delegations) > accessDelegations,
+		Truncated: len(active) > accessDelegations,
 	}
-	delegations = delegations[:min(len(delegations), accessDelegations)]
+	active = active[:min(len(active), accessDelegations)]
 	for scope := range agent.DefaultScopes.All() {
 		s := wire.ScopeAccess{Scope: scope, From: []wire.ScopeSource{}}
 		if agent.Type != identity.AgentUserDelegated {
 			s.From = append(s.From, wire.ScopeSource{Kind: wire.FromDefaultScopes})
 		}
-		for _, d := range delegations {
+		for _, d := range active {
 			if !d.Scopes.Contains(scope) {
 				continue
 			}

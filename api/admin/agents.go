@@ -2,9 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"slices"
-
-	"github.com/valyala/fasthttp"
 
 	"github.com/deputy-id/deputy/api"
 	"github.com/deputy-id/deputy/api/wire"
@@ -12,8 +9,15 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
+var agents = resource[*identity.Agent]{
+	noun: "agent", path: "/api/v1/agents", lookup: (*fsm.View).Agent, page: (*fsm.View).Agents,
+	key:  func(x *identity.Agent) (string, uint64) { return x.Name, x.Revision },
+	show: func(_ *api.Call, x *identity.Agent) any { return showAgent(x) },
+}
+
 func (a *handlers) agentRoutes() []api.Route {
-	const path = "/api/v1/agents"
+	path := agents.path
+	kill := killSwitch{plan: planAgentKill, reach: agentReach}
 	lifecycle := func(verb, name, summary string, status identity.Status) api.Route {
 		return api.Route{
 			Method: "POST", Path: path + "/{id}/lifecycle/" + verb, Name: name, Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryIfRevision), QuerySince: api.SinceIfRevision,
@@ -27,19 +31,19 @@ func (a *handlers) agentRoutes() []api.Route {
 		},
 		{
 			Method: "GET", Path: path, Name: "listAgents", Kind: api.KindRead, Roles: api.Readers, Query: api.Paging,
-			Response: []wire.Agent{}, Status: 200, Summary: "List agents by id", Handler: a.listAgents,
+			Response: []wire.Agent{}, Status: 200, Summary: "List agents by id", Handler: agents.list,
 		},
 		{
 			Method: "GET", Path: path + "/{id}", Name: "getAgent", Kind: api.KindRead, Roles: api.Readers,
-			Response: wire.Agent{}, Status: 200, Summary: "Get an agent", Handler: a.getAgent,
+			Response: wire.Agent{}, Status: 200, Summary: "Get an agent", Handler: agents.get,
 		},
 		{
 			Method: "PUT", Path: path + "/{id}", Name: "replaceAgent", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryRevoke, api.QueryIfRevision), QuerySince: api.SinceIfRevision,
-			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 200, Summary: "Replace what may be set of an agent", Handler: a.replaceAgent,
+			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 200, Summary: "Replace what may be set of an agent", Handler: agents.with(a.updateAgent),
 		},
 		{
 			Method: "PATCH", Path: path + "/{id}", Name: "patchAgent", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryRevoke, api.QueryIfRevision), QuerySince: api.SinceIfRevision, Media: api.MediaMergePatch,
-			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 200, Summary: "Change some of an agent (RFC 7396)", Handler: a.patchAgent,
+			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 200, Summary: "Change some of an agent (RFC 7396)", Handler: agents.with(a.updateAgent),
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}", Name: "deleteAgent", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryReason, api.QueryIfRevision), QuerySince: api.SinceIfRevision,
@@ -47,11 +51,11 @@ func (a *handlers) agentRoutes() []api.Route {
 		},
 		{
 			Method: "GET", Path: path + "/{id}/access", Name: "getAgentAccess", Kind: api.KindRead, Roles: api.Readers,
-			Response: wire.Access{}, Status: 200, Summary: "What the agent may get right now, and where each scope comes from", Handler: a.agentAccess,
+			Response: wire.Access{}, Status: 200, Summary: "What the agent may get right now, and where each scope comes from", Handler: agents.with(a.agentAccess),
 		},
 		{
 			Method: "POST", Path: path + "/{id}/revoke", Name: "revokeAgent", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQueryWith(api.QueryDryRun),
-			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "The kill switch: end every session of the agent", Handler: a.revokeAgent, Stops: a.stopAgentKill,
+			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "The kill switch: end every session of the agent", Handler: kill.handle, Stops: kill.stop,
 		},
 		lifecycle("activate", "activateAgent", "Let the agent start sessions again", identity.StatusActive),
 		lifecycle("suspend", "suspendAgent", "End the agent's sessions and let none start", identity.StatusSuspended),
@@ -61,17 +65,14 @@ func (a *handlers) agentRoutes() []api.Route {
 
 // agentOf makes the domain's agent of a request.
 func agentOf(c *api.Call, r *wire.AgentRequest) identity.Agent {
-	longest := r.MaxSessionDuration
-	if longest == 0 {
-		longest = wire.DefaultMaxSessionSeconds
-	}
-	applications := r.Applications
-	if applications == nil && c.View().Format() >= 2 { // until then the leader may be of the version that assigns none
-		applications = ownersOf(c, r.DefaultScopes)
+	longest := cmp.Or(r.MaxSessionDuration, wire.DefaultMaxSessionSeconds)
+	assigned := r.Applications
+	if assigned == nil && c.View().Format() >= 2 { // until then the leader may be of the version that assigns none
+		assigned = ownersOf(c, r.DefaultScopes)
 	}
 	return identity.Agent{
 		Name: r.Profile.Name, Description: r.Profile.Description, OwnerGroup: r.Profile.OwnerGroup, Type: r.Profile.AgentType,
-		DefaultScopes: r.DefaultScopes, MaxSessionSeconds: longest, Applications: sortedSet(applications),
+		DefaultScopes: r.DefaultScopes, MaxSessionSeconds: longest, Applications: sortedSet(assigned),
 		Groups: sortedSet(r.Groups), Labels: r.Labels, Status: identity.StatusActive, Created: c.Now(),
 	}
 }
@@ -85,13 +86,6 @@ func ownersOf(c *api.Call, scopes identity.Scopes) (names []string) {
 		}
 	}
 	return names
-}
-
-// sortedSet sorts names and drops repeats.
-func sortedSet(names []string) []string {
-	sorted := slices.Clone(names)
-	slices.Sort(sorted)
-	return slices.Compact(sorted)
 }
 
 // agentRequestOf is the request that would make the agent as it stands: what a merge patch is applied to.
@@ -133,84 +127,21 @@ func (a *handlers) createAgent(c *api.Call) error {
 	if err := agent.Validate(); err != nil {
 		return err
 	}
-	created, _, err := api.Propose[*identity.Agent](c, fsm.CreateAgent{Agent: agent})
-	if err != nil {
-		return err
-	}
-	answer := showAgent(created)
-	answer.Credential = showNewest("/api/v1/agents", created.Name, created.Credentials, secret)
-	c.SetETag(created.Revision)
-	return c.Created("/api/v1/agents", created.Name, answer)
+	return agents.createShowing(c, fsm.CreateAgent{Agent: agent}, func(created *identity.Agent) any {
+		answer := showAgent(created)
+		answer.Credential = showNewest(agents.path, created.Name, created.Credentials, secret)
+		return answer
+	})
 }
 
-func (a *handlers) listAgents(c *api.Call) error {
-	limit, err := c.Limit()
+func (a *handlers) updateAgent(c *api.Call, current *identity.Agent) error {
+	request, ifRevision, err := readUpdate(c, agentRequestOf(current), current.Revision)
 	if err != nil {
 		return err
 	}
-	agents := c.View().Agents(c.QueryID("after"), limit+1)
-	return api.AnswerList(c, agents, limit, showAgent, func(a *identity.Agent) string { return a.Name })
-}
-
-// findAgent finds the agent that the path names.
-func findAgent(c *api.Call) (*identity.Agent, error) {
-	id, err := c.Param("id")
-	if err != nil {
-		return nil, err
+	if c.Route().Media == api.MediaMergePatch {
+		request.Applications = api.NonNil(request.Applications) // in a patch, null removes all assignments
 	}
-	agent, ok := c.View().Agent(id)
-	if !ok {
-		return nil, api.NotFound("agent", id)
-	}
-	return agent, nil
-}
-
-func (a *handlers) getAgent(c *api.Call) error {
-	agent, err := findAgent(c)
-	if err != nil {
-		return err
-	}
-	c.SetETag(agent.Revision)
-	return c.Answer(fasthttp.StatusOK, showAgent(agent))
-}
-
-func (a *handlers) replaceAgent(c *api.Call) error {
-	current, err := findAgent(c)
-	if err != nil {
-		return err
-	}
-	var request wire.AgentRequest
-	if err := c.Body(&request); err != nil {
-		return err
-	}
-	revision, err := c.IfRevision(current.Revision)
-	if err != nil {
-		return err
-	}
-	return a.updateAgent(c, current, &request, revision)
-}
-
-func (a *handlers) patchAgent(c *api.Call) error {
-	current, err := findAgent(c)
-	if err != nil {
-		return err
-	}
-	if err := c.WantMedia(api.MediaMergePatch, api.ContentTypeJSON); err != nil {
-		return err
-	}
-	request, err := api.MergePatch(agentRequestOf(current), c.HTTP().PostBody())
-	if err != nil {
-		return err
-	}
-	request.Applications = api.NonNil(request.Applications) // a patch changes what it names: null takes all of them away
-	revision, err := c.IfRevision(current.Revision)
-	if err != nil {
-		return err
-	}
-	return a.updateAgent(c, current, &request, cmp.Or(revision, current.Revision))
-}
-
-func (a *handlers) updateAgent(c *api.Call, current *identity.Agent, request *wire.AgentRequest, ifRevision uint64) error {
 	if request.Profile.Name != current.Name {
 		return api.InvalidField("/profile/name", "is %q; an agent's name is its id and can't change from %q", request.Profile.Name, current.Name)
 	}
@@ -218,7 +149,7 @@ func (a *handlers) updateAgent(c *api.Call, current *identity.Agent, request *wi
 	if err != nil {
 		return err
 	}
-	agent := agentOf(c, request)
+	agent := agentOf(c, &request)
 	if err := agent.Validate(); err != nil {
 		return err
 	}
@@ -235,42 +166,18 @@ func (a *handlers) updateAgent(c *api.Call, current *identity.Agent, request *wi
 		}
 		updated = change.Agent
 	}
-	c.SetETag(updated.Revision)
-	return c.Answer(fasthttp.StatusOK, showAgent(updated))
+	return agents.respond(c, updated)
 }
 
 func (a *handlers) deleteAgent(c *api.Call) error {
-	name, err := c.Param("id")
-	if err != nil {
-		return err
-	}
-	reason, err := readReason(c)
-	if err != nil {
-		return err
-	}
-	// Whether there is one, Apply decides: repeated after an unknown outcome, the agent is gone already.
-	var current uint64
-	if agent, ok := c.View().Agent(name); ok {
-		current = agent.Revision
-	}
-	revision, err := c.IfRevision(current)
-	if err != nil {
-		return err
-	}
-	change, result, err := api.ProposeStop[*fsm.AgentChange](c, fsm.DeleteAgent{Name: name, Reason: reason, IfRevision: revision})
-	if err != nil {
-		return err
-	}
-	return c.AnswerStop(&wire.Deleted{ID: name, Handles: change.Handles, Known: true, Index: result.Index}, change.Handles)
+	return agents.delete(c, func(id, reason string, ifRevision uint64) fsm.Body {
+		return fsm.DeleteAgent{Name: id, Reason: reason, IfRevision: ifRevision}
+	})
 }
 
 // setAgentStatus makes the handler of one lifecycle operation.
 func (a *handlers) setAgentStatus(status identity.Status) func(*api.Call) error {
-	return func(c *api.Call) error {
-		agent, err := findAgent(c)
-		if err != nil {
-			return err
-		}
+	return agents.with(func(c *api.Call, agent *identity.Agent) error {
 		var request wire.Reason
 		if err := c.OptionalBody(&request); err != nil {
 			return err
@@ -292,70 +199,41 @@ func (a *handlers) setAgentStatus(status identity.Status) func(*api.Call) error 
 		return c.AnswerStop(&wire.AgentStatus{
 			Agent: showAgent(change.Agent), Handles: api.NonNil(change.Handles), Index: result.Index,
 		}, change.Handles)
-	}
+	})
 }
 
-func (a *handlers) revokeAgent(c *api.Call) error {
-	agent, err := findAgent(c)
+func planAgentKill(c *api.Call, request wire.KillRequest) (*wire.Kill, fsm.Body, error) {
+	agent, err := agents.find(c)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	request, dryRun, err := readKill(c)
-	if err != nil {
-		return err
-	}
-	answer := &wire.Kill{
-		ID: agent.Name, Status: agent.Status, Handles: []identity.Handle{agent.Handle()}, Known: true, DryRun: dryRun,
-	}
-	showReach(answer, c.View().AgentReach(agent.Name))
-	answer.Agents = 1
-	if dryRun {
-		c.SetIndex(c.View().Index())
-		return c.Answer(fasthttp.StatusOK, answer)
-	}
-	change, result, err := api.ProposeStop[*fsm.AgentChange](c, fsm.KillAgent{Name: agent.Name, KeepActive: request.KeepActive, Reason: request.Reason})
-	if err != nil {
-		return err
-	}
-	answer.Status, answer.Handles, answer.Index = change.Agent.Status, api.NonNil(change.Handles), result.Index
-	return c.AnswerStop(answer, change.Handles)
+	answer := &wire.Kill{ID: agent.Name, Status: agent.Status, Handles: []identity.Handle{agent.Handle()}, Known: true}
+	return answer, fsm.KillAgent{Name: agent.Name, KeepActive: request.KeepActive, Reason: request.Reason}, nil
 }
 
-// showReach tells what a kill touches. Sub-agents are not counted: they live in tokens, and die by the handles of
-// those above them.
-func showReach(to *wire.Kill, r fsm.Reach) {
-	to.ActiveDelegations, to.Agents, to.Principals, to.Truncated = r.Delegations, r.Agents, r.Principals, r.Truncated
+// agentReach does not count sub-agents. They exist only in tokens, and end with the handles of their parents.
+func agentReach(v *fsm.View, name string) fsm.Reach {
+	reach := v.AgentReach(name)
+	reach.Agents = 1
+	return reach
 }
 
-// readKill reads the body and the query of a kill switch.
-func readKill(c *api.Call) (request wire.KillRequest, dryRun bool, err error) {
-	if err := c.OptionalBody(&request); err != nil {
-		return request, false, err
+// stopStatus is the Stops function of an agent's step in life: each but from active to active ends what runs.
+func stopStatus(status identity.Status) func(*api.Call) (*api.Stop, error) {
+	return func(c *api.Call) (*api.Stop, error) {
+		agent, err := agents.find(c)
+		if err != nil || agent.Status == identity.StatusActive && status == identity.StatusActive {
+			return &api.Stop{}, nil
+		}
+		return &api.Stop{Handles: []identity.Handle{agent.Handle()}}, nil
 	}
-	c.Audit.SetReason(request.Reason)
-	if err := c.WaitFor(request.Wait); err != nil {
-		return request, false, err
-	}
-	if err := checkReason(request.Reason); err != nil {
-		return request, false, err
-	}
-	dryRun, err = c.Flag("dry_run")
-	return request, dryRun, err
 }
 
-// checkReason bounds what is kept with every revocation.
-func checkReason(reason string) error {
-	if len(reason) > identity.MaxReasonLength {
-		return api.InvalidField("/reason", "has %d bytes; at most %d are allowed", len(reason), identity.MaxReasonLength)
+// stopAgent is the Stops function of an agent's deletion.
+func (a *handlers) stopAgent(c *api.Call) (*api.Stop, error) {
+	agent, err := agents.find(c)
+	if err != nil || a.RefusesToWeaken(c, fsm.DeleteAgent{Name: agent.Name}) {
+		return &api.Stop{}, nil
 	}
-	return nil
-}
-
-// readReason reads the query parameter of a deletion.
-func readReason(c *api.Call) (string, error) {
-	reason := c.Query("reason")
-	if len(reason) > identity.MaxReasonLength {
-		return "", api.InvalidParameter("reason", "has %d bytes; at most %d are allowed", len(reason), identity.MaxReasonLength)
-	}
-	return reason, nil
+	return &api.Stop{Handles: []identity.Handle{agent.Handle()}}, nil
 }

@@ -9,6 +9,32 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
+var apiTokens = resource[*identity.APIToken]{
+	noun: "API token", path: "/api/v1/api-tokens", page: (*fsm.View).APITokens,
+	key:  func(x *identity.APIToken) (string, uint64) { return x.ID, 0 },
+	show: func(_ *api.Call, x *identity.APIToken) any { return showAPIToken(x) },
+}
+
+func (a *handlers) apiTokenRoutes() []api.Route {
+	return []api.Route{
+		{
+			Method: "POST", Path: apiTokens.path, Name: "createAPIToken", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQuery,
+			Request: wire.APITokenRequest{}, Response: wire.APIToken{}, Status: 201, Summary: "Make an API token, shown once", Handler: a.createAPIToken,
+		},
+		{
+			Method: "GET", Path: apiTokens.path, Name: "listAPITokens", Kind: api.KindRead, Roles: api.Auditors, Query: api.Paging,
+			Response: []wire.APIToken{}, Status: 200, Summary: "List API tokens, without their secrets", Handler: apiTokens.list,
+		},
+		{
+			Method: "DELETE", Path: apiTokens.path + "/{id}", Name: "deleteAPIToken", Kind: api.KindWrite, Roles: api.Admins,
+			Query: api.WriteQueryWith(api.Param{Name: "compromised", Doc: "true: it has leaked, so end whatever it has made as well", Type: "boolean"},
+				api.QueryDryRun),
+			QuerySince: map[string]fsm.Format{"compromised": 2, "dry_run": 2},
+			Response:   wire.Deleted{}, Status: 200, Summary: "Delete an API token and end what was minted with it", Handler: a.deleteAPIToken, Stops: a.stopAPIToken,
+		},
+	}
+}
+
 func showAPIToken(t *identity.APIToken) wire.APIToken {
 	return wire.APIToken{ID: t.ID, Name: t.Name, Roles: api.NonNil(t.Roles), Agents: t.Agents, CreatedAt: t.Created, CreatedBy: t.By, ExpiresAt: t.Expires}
 }
@@ -27,24 +53,13 @@ func (a *handlers) createAPIToken(c *api.Call) error {
 	if err := token.Validate(); err != nil {
 		return err
 	}
-	created, _, err := api.Propose[*identity.APIToken](c, fsm.CreateAPIToken{APIToken: token})
-	if err != nil {
-		return err
-	}
-	answer := showAPIToken(created)
-	if answer.Token = shown(secret, created.Hash); answer.Token == "" {
-		answer.Hint = secretIsGone("/api/v1/api-tokens/" + created.ID)
-	}
-	return c.Created("/api/v1/api-tokens", created.ID, answer)
-}
-
-func (a *handlers) listAPITokens(c *api.Call) error {
-	limit, err := c.Limit()
-	if err != nil {
-		return err
-	}
-	list := c.View().APITokens(c.QueryID("after"), limit+1)
-	return api.AnswerList(c, list, limit, showAPIToken, func(t *identity.APIToken) string { return t.ID })
+	return apiTokens.createShowing(c, fsm.CreateAPIToken{APIToken: token}, func(created *identity.APIToken) any {
+		answer := showAPIToken(created)
+		if answer.Token = shown(secret, created.Hash); answer.Token == "" {
+			answer.Hint = secretIsGone(apiTokens.path + "/" + created.ID)
+		}
+		return answer
+	})
 }
 
 // deletion is what a request to delete an API token asks for.
@@ -54,11 +69,8 @@ type deletion struct {
 }
 
 func readDeletion(c *api.Call) (d deletion, err error) {
-	if d.id, err = c.Param("id"); err != nil {
+	if d.id, err = pathID(c, "id", identity.PrefixAPIToken, "API token"); err != nil {
 		return d, err
-	}
-	if _, err := identity.ParseID(identity.PrefixAPIToken, d.id); err != nil {
-		return d, api.NotFound("API token", d.id)
 	}
 	if d.compromised, err = c.Flag("compromised"); err != nil {
 		return d, err
@@ -152,7 +164,7 @@ func showMade(answer *wire.Deleted, token *identity.APIToken, made *fsm.Made, co
 	}
 }
 
-// stopAPIToken is that of an API token's deletion.
+// stopAPIToken is the Stops function of an API token's deletion.
 func (a *handlers) stopAPIToken(c *api.Call) (*api.Stop, error) {
 	d, err := readDeletion(c)
 	if err != nil || d.dryRun {

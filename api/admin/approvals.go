@@ -1,12 +1,11 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
 	"time"
-
-	"github.com/valyala/fasthttp"
 
 	"github.com/deputy-id/deputy/api"
 	"github.com/deputy-id/deputy/api/wire"
@@ -15,8 +14,14 @@ import (
 	"github.com/deputy-id/deputy/policy"
 )
 
+var approvals = resource[*identity.Approval]{
+	noun: "approval", path: api.ApprovalsPath,
+	key:  func(x *identity.Approval) (string, uint64) { return x.ID, 0 },
+	show: func(c *api.Call, x *identity.Approval) any { return wire.ShowApproval(x, c.Now()) },
+}
+
 func (a *handlers) approvalRoutes() []api.Route {
-	const path = api.ApprovalsPath
+	path := approvals.path
 	filters := append([]api.Param{
 		{Name: "status", Doc: "only those that are pending, approved, denied, consumed or expired", Type: "string"}, {Name: "agent", Doc: "only those of this agent", Type: "string"},
 	}, api.Paging...)
@@ -81,11 +86,7 @@ func (a *handlers) createApproval(c *api.Call) error {
 	if err := hasShare(c, wanted); err != nil {
 		return err
 	}
-	asked, _, err := api.Propose[*identity.Approval](c, fsm.RequestApproval{Approval: *wanted})
-	if err != nil {
-		return err
-	}
-	return c.Created(api.ApprovalsPath, asked.ID, wire.ShowApproval(asked, c.Now()))
+	return approvals.create(c, fsm.RequestApproval{Approval: *wanted})
 }
 
 // hasShare holds a caller that asks in an agent's name to its share of what may be pending of the agent. The leader looks
@@ -109,10 +110,7 @@ func hasShare(c *api.Call, wanted *identity.Approval) error {
 // approvalOf makes the domain's approval of a request. What it is good for follows from what is shown to whoever decides,
 // and from nothing else.
 func approvalOf(c *api.Call, r *wire.ApprovalRequest) (*identity.Approval, error) {
-	lasts := r.ExpiresInSeconds
-	if lasts == 0 {
-		lasts = identity.DefaultApprovalSeconds
-	}
+	lasts := cmp.Or(r.ExpiresInSeconds, identity.DefaultApprovalSeconds)
 	if lasts < identity.MinApprovalSeconds || lasts > identity.MaxApprovalSeconds { // before it is multiplied
 		return nil, api.InvalidField("/expires_in_seconds", "is %d; it must be between %d and %d", lasts, identity.MinApprovalSeconds, identity.MaxApprovalSeconds)
 	}
@@ -197,21 +195,17 @@ func bindingOf(a *identity.Approval) string {
 }
 
 func (a *handlers) listApprovals(c *api.Call) error {
-	limit, err := c.Limit()
-	if err != nil {
-		return err
-	}
 	status, agent := identity.ApprovalStatus(c.Query("status")), c.QueryID("agent")
 	switch status {
 	case "", identity.ApprovalPending, identity.ApprovalApproved, identity.ApprovalDenied, identity.ApprovalConsumed, wire.ApprovalExpired:
 	default:
 		return api.InvalidParameter("status", "is %.40q; it must be pending, approved, denied, consumed or expired", string(status))
 	}
-	list := c.View().Approvals(c.QueryID("after"), limit+1, func(x *identity.Approval) bool {
-		return (agent == "" || x.Agent == agent) && (status == "" || wire.ShowApproval(x, c.Now()).Status == status)
+	return approvals.listFrom(c, func(v *fsm.View, after string, limit int) []*identity.Approval {
+		return v.Approvals(after, limit, func(x *identity.Approval) bool {
+			return (agent == "" || x.Agent == agent) && (status == "" || wire.ShowApproval(x, c.Now()).Status == status)
+		})
 	})
-	return api.AnswerList(c, list, limit, func(x *identity.Approval) wire.Approval { return wire.ShowApproval(x, c.Now()) },
-		func(x *identity.Approval) string { return x.ID })
 }
 
 // seesApproval reports whether the caller may know of an approval.
@@ -232,7 +226,7 @@ func (a *handlers) getApproval(c *api.Call) error {
 	if err != nil {
 		return err
 	}
-	patience, err := approvalWait(c)
+	timeout, err := approvalWait(c)
 	if err != nil {
 		return err
 	}
@@ -240,15 +234,15 @@ func (a *handlers) getApproval(c *api.Call) error {
 	if !ok || !seesApproval(c, found) {
 		return api.NotFound("approval", id)
 	}
-	if patience > 0 {
-		if err := a.waitDecided(c, id, patience); err != nil {
+	if timeout > 0 {
+		if err := a.waitDecided(c, id, timeout); err != nil {
 			return err
 		}
 		if found, ok = c.View().Approval(id); !ok || !seesApproval(c, found) {
 			return api.NotFound("approval", id)
 		}
 	}
-	return c.Answer(fasthttp.StatusOK, wire.ShowApproval(found, c.Now()))
+	return approvals.respond(c, found)
 }
 
 func approvalWait(c *api.Call) (time.Duration, error) {
@@ -277,11 +271,7 @@ func (a *handlers) decideApproval(yes bool) func(*api.Call) error {
 		if err := identity.ValidNote(decision.Note); err != nil {
 			return err
 		}
-		decided, _, err := api.Propose[*identity.Approval](c, fsm.DecideApproval{ID: id, Approve: yes, Note: decision.Note})
-		if err != nil {
-			return err
-		}
-		return c.Answer(fasthttp.StatusOK, wire.ShowApproval(decided, c.Now()))
+		return approvals.update(c, fsm.DecideApproval{ID: id, Approve: yes, Note: decision.Note})
 	}
 }
 
@@ -309,18 +299,18 @@ func (a *handlers) consumeApproval(c *api.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.Answer(fasthttp.StatusOK, wire.ShowApproval(used, c.Now()))
+	return approvals.respond(c, used)
 }
 
 // waitDecided answers once the approval is decided, or the time is up.
-func (a *handlers) waitDecided(c *api.Call, id string, patience time.Duration) error {
+func (a *handlers) waitDecided(c *api.Call, id string, timeout time.Duration) error {
 	who := c.QuotaKey()
 	if !a.Quotas.Polling.Enter(who, maxPolling) {
 		return identity.Errorf(identity.CodeOverloaded, "too many requests wait for approvals at this node").
 			WithHint("leave out wait_seconds, or ask another node")
 	}
 	defer a.Quotas.Polling.Leave(who)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for {
 		if approval, ok := c.View().Approval(id); !ok || approval.Status != identity.ApprovalPending || c.Now() >= approval.Expires {

@@ -14,6 +14,19 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
+func (a *handlers) backupRoutes() []api.Route {
+	return []api.Route{
+		{
+			Method: "GET", Path: api.SnapshotPath, Name: "saveSnapshot", Kind: api.KindRead, Roles: api.Admins, Produces: api.MediaBinary,
+			Response: []byte{}, Status: 200, Summary: "Back the state up: no signing keys, join tokens or members, but the hashes of secrets", Handler: a.saveSnapshot,
+		},
+		{
+			Method: "POST", Path: api.SnapshotPath, Name: "restoreSnapshot", Kind: api.KindLead, Roles: api.Admins, Media: api.MediaBinary,
+			Request: []byte{}, Response: wire.Restored{}, Status: 200, Summary: "Restore a backup into a cluster that holds nothing yet; asked of the leader", Handler: a.restoreSnapshot,
+		},
+	}
+}
+
 const (
 	// maxBackups bounds those that are taken at a time: each keeps the state as it was from being forgotten.
 	maxBackups = 2

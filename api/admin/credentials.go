@@ -35,7 +35,7 @@ type credentialOwner struct{ kind fsm.OwnerKind }
 
 func showCredential(c *identity.Credential) wire.Credential {
 	return wire.Credential{
-		ID: c.ID, Kind: c.Kind, JWKS: rawKeys(c.Keys), JWKSURI: c.KeysURI, CreatedAt: c.Created, CreatedBy: c.By,
+		ID: c.ID, Kind: c.Kind, JWKS: json.RawMessage(c.Keys), JWKSURI: c.KeysURI, CreatedAt: c.Created, CreatedBy: c.By,
 		ExpiresAt: c.Expires, Issuer: c.Issuer, Subject: c.Subject,
 	}
 }
@@ -51,7 +51,7 @@ func showCredentials(credentials []identity.Credential) []wire.Credential {
 // showNewCredential shows a credential of the owner whose path is given, with its secret if this request has made it.
 func showNewCredential(path, owner string, c *identity.Credential, secret string) *wire.NewCredential {
 	answer := &wire.NewCredential{
-		ID: c.ID, Kind: c.Kind, ClientID: owner, Secret: shown(secret, c.Hash), JWKS: rawKeys(c.Keys), JWKSURI: c.KeysURI,
+		ID: c.ID, Kind: c.Kind, ClientID: owner, Secret: shown(secret, c.Hash), JWKS: json.RawMessage(c.Keys), JWKSURI: c.KeysURI,
 		CreatedAt: c.Created, ExpiresAt: c.Expires, Issuer: c.Issuer, Subject: c.Subject,
 	}
 	if c.Kind == identity.CredentialSecret && answer.Secret == "" {
@@ -90,17 +90,9 @@ func requestedCredential(c *api.Call, r *wire.CredentialRequest) (credential ide
 	return credential, "", credential.Validate()
 }
 
-// rawKeys shows a set of keys that was stored.
-func rawKeys(text string) json.RawMessage {
-	if text == "" {
-		return nil
-	}
-	return json.RawMessage(text)
-}
-
 // wantCredential reads ?credentials=secret and, where it is there, adds a credential.
 func wantCredential(c *api.Call, to *[]identity.Credential) (secret string, err error) {
-	switch wish := c.Query("credentials"); wish {
+	switch kind := c.Query("credentials"); kind {
 	case "":
 		return "", nil
 	case "secret":
@@ -108,7 +100,7 @@ func wantCredential(c *api.Call, to *[]identity.Credential) (secret string, err 
 		*to = append(*to, credential)
 		return secret, nil
 	default:
-		return "", api.InvalidParameter("credentials", "is %.40q; it must be secret", wish)
+		return "", api.InvalidParameter("credentials", "is %.40q; it must be secret", kind)
 	}
 }
 
@@ -123,13 +115,13 @@ func showNewest(path, owner string, credentials []identity.Credential, secret st
 // find returns the owner that the path names, and its credentials.
 func (o credentialOwner) find(c *api.Call) (fsm.Owner, []identity.Credential, error) {
 	if o.kind == fsm.OwnerAgent {
-		agent, err := findAgent(c)
+		agent, err := agents.find(c)
 		if err != nil {
 			return fsm.Owner{}, nil, err
 		}
 		return fsm.Owner{Kind: fsm.OwnerAgent, Name: agent.Name}, agent.Credentials, nil
 	}
-	application, err := findApplication(c)
+	application, err := applications.find(c)
 	if err != nil {
 		return fsm.Owner{}, nil, err
 	}
@@ -173,22 +165,15 @@ func (o credentialOwner) remove(c *api.Call) error {
 	if err != nil {
 		return err
 	}
-	id, err := c.Param("credential")
+	id, err := pathID(c, "credential", identity.PrefixCredential, "credential")
 	if err != nil {
 		return err
-	}
-	if _, err := identity.ParseID(identity.PrefixCredential, id); err != nil {
-		return api.NotFound("credential", id)
 	}
 	reason, err := readReason(c)
 	if err != nil {
 		return err
 	}
-	revoked, result, err := api.ProposeStop[*fsm.Revoked](c, fsm.RemoveCredential{Owner: owner, ID: id, Reason: reason})
-	if err != nil {
-		return err
-	}
-	return c.AnswerStop(&wire.Deleted{ID: id, Handles: revoked.Handles, Known: revoked.Known, Index: result.Index}, revoked.Handles)
+	return commitDeletion(c, id, fsm.RemoveCredential{Owner: owner, ID: id, Reason: reason})
 }
 
 // shown returns a secret only if it is the one that was stored: the answer to a replayed create leaves it out.
@@ -203,4 +188,22 @@ func shown(secret string, stored []byte) string {
 func secretIsGone(path string) string {
 	return "the secret was in the answer to the first request with this Idempotency-Key, and is not kept. " +
 		"If that answer is lost, end this one (DELETE " + path + ") and make another with a new key"
+}
+
+// stop is the Stops function of a credential's removal.
+func (o credentialOwner) stop(c *api.Call) (*api.Stop, error) {
+	_, credentials, err := o.find(c)
+	if err != nil {
+		return &api.Stop{}, nil
+	}
+	id, err := c.Param("credential")
+	if err != nil {
+		return nil, err
+	}
+	for i := range credentials {
+		if credentials[i].ID == id {
+			return &api.Stop{Handles: []identity.Handle{identity.CredentialHandle(id)}}, nil
+		}
+	}
+	return &api.Stop{}, nil
 }

@@ -3,8 +3,7 @@ package admin
 import (
 	"strconv"
 	"strings"
-
-	"github.com/valyala/fasthttp"
+	"time"
 
 	"github.com/deputy-id/deputy/api"
 	"github.com/deputy-id/deputy/api/wire"
@@ -12,8 +11,14 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
+var delegations = resource[*identity.Delegation]{
+	noun: "delegation", path: "/api/v1/delegations", lookup: (*fsm.View).Delegation,
+	key:  func(x *identity.Delegation) (string, uint64) { return x.ID, x.Revision },
+	show: func(c *api.Call, x *identity.Delegation) any { return showDelegation(x, c.Now()) },
+}
+
 func (a *handlers) delegationRoutes() []api.Route {
-	const path = "/api/v1/delegations"
+	path := delegations.path
 	filters := append([]api.Param{{Name: "agent", Doc: "only those of this agent", Type: "string"}, {Name: "principal", Doc: "only those of this principal", Type: "string"}, activeParam}, api.Paging...)
 	return []api.Route{
 		{
@@ -26,7 +31,7 @@ func (a *handlers) delegationRoutes() []api.Route {
 		},
 		{
 			Method: "GET", Path: path + "/{id}", Name: "getDelegation", Kind: api.KindRead, Roles: api.Readers,
-			Response: wire.Delegation{}, Status: 200, Summary: "Get a delegation", Handler: a.getDelegation,
+			Response: wire.Delegation{}, Status: 200, Summary: "Get a delegation", Handler: delegations.get,
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}", Name: "withdrawDelegation", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQueryWith(api.QueryReason, api.QueryIfRevision), QuerySince: api.SinceIfRevision,
@@ -85,15 +90,10 @@ func (a *handlers) lend(c *api.Call, request *wire.DelegationRequest, ensure, re
 	if err := a.DecideDelegation(c, &delegation, api.Newcomers{}); err != nil {
 		return err
 	}
-	created, _, err := api.Propose[*identity.Delegation](c, fsm.CreateDelegation{
-		Delegation: delegation, EnsurePrincipal: ensure, Regrant: regrant,
+	command := fsm.CreateDelegation{Delegation: delegation, EnsurePrincipal: ensure, Regrant: regrant}
+	return delegations.createShowing(c, command, func(created *identity.Delegation) any {
+		return new(createdDelegation(showDelegation(created, c.Now())))
 	})
-	if err != nil {
-		return err
-	}
-	shown := showDelegation(created, c.Now())
-	c.SetETag(created.Revision)
-	return c.Created("/api/v1/delegations", created.ID, (*createdDelegation)(&shown))
 }
 
 func (a *handlers) listDelegations(c *api.Call) error {
@@ -101,10 +101,6 @@ func (a *handlers) listDelegations(c *api.Call) error {
 }
 
 func (a *handlers) answerDelegations(c *api.Call, agent, principal string) error {
-	limit, err := c.Limit()
-	if err != nil {
-		return err
-	}
 	active, err := c.Flag("active")
 	if err != nil {
 		return err
@@ -113,10 +109,9 @@ func (a *handlers) answerDelegations(c *api.Call, agent, principal string) error
 	if active {
 		filter.ActiveAt = c.Now()
 	}
-	delegations := c.View().Delegations(filter, c.QueryID("after"), limit+1)
-	return api.AnswerList(c, delegations, limit,
-		func(d *identity.Delegation) wire.Delegation { return showDelegation(d, c.Now()) },
-		func(d *identity.Delegation) string { return d.ID })
+	return delegations.listFrom(c, func(v *fsm.View, after string, limit int) []*identity.Delegation {
+		return v.Delegations(filter, after, limit)
+	})
 }
 
 func (a *handlers) listWithdrawals(c *api.Call) error {
@@ -137,42 +132,111 @@ func (a *handlers) listWithdrawals(c *api.Call) error {
 	return api.AnswerList(c, c.View().Withdrawals(after, limit+1), limit, show, func(w fsm.Withdrawal) string { return string(show(w).Handle) })
 }
 
-func (a *handlers) getDelegation(c *api.Call) error {
-	id, err := c.Param("id")
-	if err != nil {
-		return err
-	}
-	delegation, ok := c.View().Delegation(id)
-	if !ok {
-		return api.NotFound("delegation", id)
-	}
-	c.SetETag(delegation.Revision)
-	return c.Answer(fasthttp.StatusOK, showDelegation(delegation, c.Now()))
-}
-
 func (a *handlers) withdrawDelegation(c *api.Call) error {
 	id, err := c.Param("id")
 	if err != nil {
 		return err
 	}
-	current, ok := c.View().Delegation(id)
-	if !ok {
+	if _, ok := c.View().Delegation(id); !ok {
 		return api.NotFound("delegation", id).
 			WithHint("to deny it all the same, POST /api/v1/revocations with its delegation_id")
 	}
+	return delegations.delete(c, func(id, reason string, ifRevision uint64) fsm.Body {
+		return fsm.WithdrawDelegation{ID: id, Reason: reason, IfRevision: ifRevision}
+	})
+}
+
+// stopDelegation is the Stops function of a withdrawal of consent.
+func (a *handlers) stopDelegation(c *api.Call) (*api.Stop, error) {
+	id, err := c.Param("id")
+	if err != nil {
+		return nil, err
+	}
+	if _, known := c.View().Delegation(id); !known {
+		return &api.Stop{}, nil
+	}
 	reason, err := readReason(c)
 	if err != nil {
+		return nil, err
+	}
+	handles := []identity.Handle{identity.DelegationHandle(id)}
+	return &api.Stop{
+		Handles: handles,
+		Keep:    fsm.WithdrawDelegation{ID: id, Reason: reason},
+		Answer:  &wire.Deleted{ID: id, Handles: handles, Known: true},
+	}, nil
+}
+
+func (a *handlers) userRoutes() []api.Route {
+	return []api.Route{
+		{
+			Method: "GET", Path: myDelegationsPath, Name: "listMyDelegations", Kind: api.KindRead, User: true, Query: append([]api.Param{activeParam}, api.Paging...),
+			Response: []wire.Delegation{}, Status: 200, Summary: "List what I have lent to agents, by an ID token", Handler: a.myDelegations,
+		},
+		{
+			Method: "POST", Path: myDelegationsPath, Name: "grantMyDelegation", Kind: api.KindWrite, User: true, Query: api.WriteQuery, Since: 2,
+			Request: wire.ConsentRequest{}, Response: wire.Delegation{}, Status: 201, Summary: "Lend to an agent, by an ID token; this also gives consent again that I have withdrawn", Handler: a.grantMine,
+		},
+		{
+			Method: "DELETE", Path: myDelegationsPath + "/{id}", Name: "withdrawMyDelegation", Kind: api.KindWrite, Kept: true, User: true, Query: api.ReasonQuery,
+			Response: wire.Deleted{}, Status: 200, Summary: "Withdraw my consent, by an ID token: end the delegation and what rests on it", Handler: a.withdrawMine, Stops: a.stopMine,
+		},
+	}
+}
+
+// myDelegationsPath serves users, who authenticate with an ID token of a trusted issuer. They see only their own delegations.
+const myDelegationsPath = "/api/v1/me/delegations"
+
+func (a *handlers) myDelegations(c *api.Call) error {
+	return a.answerDelegations(c, "", c.Caller().User.Principal)
+}
+
+// grantMine has a user lend for themselves, which nobody but they and an admin may do once they have withdrawn consent.
+func (a *handlers) grantMine(c *api.Call) error {
+	var request wire.ConsentRequest
+	if err := c.Body(&request); err != nil {
 		return err
 	}
-	revision, err := c.IfRevision(current.Revision)
+	if who := c.Caller().User; !who.Allows(c.View().Settings().Issuer, request.AgentID) {
+		return identity.Errorf(identity.CodeForbidden, "the ID token names who may act for its user, and agent %.64q is not among them", request.AgentID)
+	}
+	c.Audit.SetReason(request.Reason)
+	lent := wire.DelegationRequest{
+		PrincipalID: c.Caller().User.Principal, AgentID: request.AgentID, Scopes: request.Scopes,
+		Duration: request.Duration, Reason: request.Reason, MaxHops: request.MaxHops,
+	}
+	byUser := c.Caller().User.Grant == nil
+	if !byUser {
+		lent.Origin = c.Caller().User.Issuer
+	}
+	return a.lend(c, &lent, true, byUser) // an identity provider does not lift what the user has withdrawn
+}
+
+// findMine returns the delegation that the path names, if the user has lent it.
+func findMine(c *api.Call) (*identity.Delegation, error) {
+	id, err := c.Param("id")
 	if err != nil {
+		return nil, err
+	}
+	delegation, ok := c.View().Delegation(id)
+	if !ok || !identity.SamePerson(delegation.Principal, c.Caller().User.Principal) {
+		return nil, api.NotFound("delegation", id)
+	}
+	return delegation, nil
+}
+
+func (a *handlers) stopMine(c *api.Call) (*api.Stop, error) {
+	if _, err := findMine(c); err != nil {
+		return &api.Stop{}, nil // the leader may know more
+	}
+	return a.stopDelegation(c)
+}
+
+func (a *handlers) withdrawMine(c *api.Call) error {
+	if _, err := findMine(c); err != nil {
 		return err
 	}
-	change, result, err := api.ProposeStop[*fsm.DelegationChange](c, fsm.WithdrawDelegation{ID: id, Reason: reason, IfRevision: revision})
-	if err != nil {
-		return err
-	}
-	return c.AnswerStop(&wire.Deleted{ID: id, Handles: change.Handles, Known: true, Index: result.Index}, change.Handles)
+	return a.withdrawDelegation(c)
 }
 
 // appendDelegation appends what EncodeJSON makes of one, at a tenth of its time: delegations are made by the thousand a
@@ -236,7 +300,11 @@ func appendJSONText(dst []byte, text string) []byte {
 func appendJSONInstant(dst []byte, i identity.Instant) []byte {
 	dst = append(dst, '"')
 	if !i.IsZero() {
-		dst = i.Time().AppendFormat(dst, api.InstantLayout)
+		// Package time has a fast path for RFC3339, but none for a layout with milliseconds.
+		t := i.Time()
+		ms := t.Nanosecond() / 1e6
+		dst = t.AppendFormat(dst, time.RFC3339)
+		dst = append(dst[:len(dst)-len("Z")], '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z')
 	}
 	return append(dst, '"')
 }

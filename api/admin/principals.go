@@ -1,18 +1,21 @@
 package admin
 
 import (
-	"cmp"
-
-	"github.com/valyala/fasthttp"
-
 	"github.com/deputy-id/deputy/api"
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 )
 
+var principals = resource[*identity.Principal]{
+	noun: "principal", path: "/api/v1/principals", lookup: (*fsm.View).Principal, page: (*fsm.View).Principals,
+	key:  func(x *identity.Principal) (string, uint64) { return x.ID, x.Revision },
+	show: func(_ *api.Call, x *identity.Principal) any { return showPrincipal(x) },
+}
+
 func (a *handlers) principalRoutes() []api.Route {
-	const path = "/api/v1/principals"
+	path := principals.path
+	kill := killSwitch{plan: planPrincipalKill, reach: principalReach}
 	return []api.Route{
 		{
 			Method: "POST", Path: path, Name: "createPrincipal", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQuery,
@@ -20,15 +23,15 @@ func (a *handlers) principalRoutes() []api.Route {
 		},
 		{
 			Method: "GET", Path: path, Name: "listPrincipals", Kind: api.KindRead, Roles: api.Readers, Query: api.Paging,
-			Response: []wire.Principal{}, Status: 200, Summary: "List principals by id", Handler: a.listPrincipals,
+			Response: []wire.Principal{}, Status: 200, Summary: "List principals by id", Handler: principals.list,
 		},
 		{
 			Method: "GET", Path: path + "/{id}", Name: "getPrincipal", Kind: api.KindRead, Roles: api.Readers,
-			Response: wire.Principal{}, Status: 200, Summary: "Get a principal", Handler: a.getPrincipal,
+			Response: wire.Principal{}, Status: 200, Summary: "Get a principal", Handler: principals.get,
 		},
 		{
 			Method: "PATCH", Path: path + "/{id}", Name: "patchPrincipal", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryReason, api.QueryIfRevision), QuerySince: api.SinceIfRevision, Media: api.MediaMergePatch,
-			Request: wire.PrincipalUpdate{}, Response: wire.Principal{}, Status: 200, Summary: "Change some of a principal (RFC 7396)", Handler: a.patchPrincipal, Stops: a.stopPatched,
+			Request: wire.PrincipalUpdate{}, Response: wire.Principal{}, Status: 200, Summary: "Change some of a principal (RFC 7396)", Handler: principals.with(a.patchPrincipal), Stops: a.stopPatched,
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}", Name: "deletePrincipal", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryReason, api.QueryIfRevision), QuerySince: api.SinceIfRevision,
@@ -36,11 +39,11 @@ func (a *handlers) principalRoutes() []api.Route {
 		},
 		{
 			Method: "POST", Path: path + "/{id}/revoke", Name: "revokePrincipal", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQueryWith(api.QueryDryRun),
-			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "End everything that rests on the principal", Handler: a.revokePrincipal, Stops: a.stopPrincipalKill,
+			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "End everything that rests on the principal", Handler: kill.handle, Stops: kill.stop,
 		},
 		{
 			Method: "GET", Path: path + "/{id}/delegations", Name: "listPrincipalDelegations", Kind: api.KindRead, Roles: api.Readers, Query: append([]api.Param{activeParam}, api.Paging...),
-			Response: []wire.Delegation{}, Status: 200, Summary: "List what the principal has lent", Handler: a.principalDelegations,
+			Response: []wire.Delegation{}, Status: 200, Summary: "List what the principal has lent", Handler: principals.with(a.principalDelegations),
 		},
 	}
 }
@@ -67,43 +70,7 @@ func (a *handlers) createPrincipal(c *api.Call) error {
 	if err := principal.Validate(); err != nil {
 		return err
 	}
-	created, _, err := api.Propose[*identity.Principal](c, fsm.CreatePrincipal{Principal: principal})
-	if err != nil {
-		return err
-	}
-	c.SetETag(created.Revision)
-	return c.Created("/api/v1/principals", created.ID, showPrincipal(created))
-}
-
-func (a *handlers) listPrincipals(c *api.Call) error {
-	limit, err := c.Limit()
-	if err != nil {
-		return err
-	}
-	principals := c.View().Principals(c.QueryID("after"), limit+1)
-	return api.AnswerList(c, principals, limit, showPrincipal, func(p *identity.Principal) string { return p.ID })
-}
-
-// findPrincipal finds the principal that the path names.
-func findPrincipal(c *api.Call) (*identity.Principal, error) {
-	id, err := c.Param("id")
-	if err != nil {
-		return nil, err
-	}
-	principal, ok := c.View().Principal(id)
-	if !ok {
-		return nil, api.NotFound("principal", id)
-	}
-	return principal, nil
-}
-
-func (a *handlers) getPrincipal(c *api.Call) error {
-	principal, err := findPrincipal(c)
-	if err != nil {
-		return err
-	}
-	c.SetETag(principal.Revision)
-	return c.Answer(fasthttp.StatusOK, showPrincipal(principal))
+	return principals.create(c, fsm.CreatePrincipal{Principal: principal})
 }
 
 // principalUpdateOf is the change that would leave the principal as it stands: what a merge patch is applied to.
@@ -115,15 +82,8 @@ func validStatus(s identity.Status) bool {
 	return s == identity.StatusActive || s == identity.StatusSuspended || s == identity.StatusDeactivated
 }
 
-func (a *handlers) patchPrincipal(c *api.Call) error {
-	current, err := findPrincipal(c)
-	if err != nil {
-		return err
-	}
-	if err := c.WantMedia(api.MediaMergePatch, api.ContentTypeJSON); err != nil {
-		return err
-	}
-	request, err := api.MergePatch(principalUpdateOf(current), c.HTTP().PostBody())
+func (a *handlers) patchPrincipal(c *api.Call, current *identity.Principal) error {
+	request, ifRevision, err := readUpdate(c, principalUpdateOf(current), current.Revision)
 	if err != nil {
 		return err
 	}
@@ -140,11 +100,7 @@ func (a *handlers) patchPrincipal(c *api.Call) error {
 	if err != nil {
 		return err
 	}
-	revision, err := c.IfRevision(current.Revision)
-	if err != nil {
-		return err
-	}
-	updated, _, err := api.Propose[*identity.Principal](c, fsm.UpdatePrincipal{Principal: principal, IfRevision: cmp.Or(revision, current.Revision)})
+	updated, _, err := api.Propose[*identity.Principal](c, fsm.UpdatePrincipal{Principal: principal, IfRevision: ifRevision})
 	if err != nil {
 		return err
 	}
@@ -156,65 +112,52 @@ func (a *handlers) patchPrincipal(c *api.Call) error {
 		}
 		updated = change.Principal
 	}
-	c.SetETag(updated.Revision)
-	return c.Answer(fasthttp.StatusOK, showPrincipal(updated))
+	return principals.respond(c, updated)
 }
 
 func (a *handlers) deletePrincipal(c *api.Call) error {
-	id, err := c.Param("id")
-	if err != nil {
-		return err
-	}
-	reason, err := readReason(c)
-	if err != nil {
-		return err
-	}
-	// Whether there is one, Apply decides: repeated after an unknown outcome, the principal is gone already.
-	var current uint64
-	if principal, ok := c.View().Principal(id); ok {
-		current = principal.Revision
-	}
-	revision, err := c.IfRevision(current)
-	if err != nil {
-		return err
-	}
-	change, result, err := api.ProposeStop[*fsm.PrincipalChange](c, fsm.DeletePrincipal{ID: id, Reason: reason, IfRevision: revision})
-	if err != nil {
-		return err
-	}
-	return c.AnswerStop(&wire.Deleted{ID: id, Handles: change.Handles, Known: true, Index: result.Index}, change.Handles)
+	return principals.delete(c, func(id, reason string, ifRevision uint64) fsm.Body {
+		return fsm.DeletePrincipal{ID: id, Reason: reason, IfRevision: ifRevision}
+	})
 }
 
-func (a *handlers) revokePrincipal(c *api.Call) error {
-	principal, err := findPrincipal(c)
+func planPrincipalKill(c *api.Call, request wire.KillRequest) (*wire.Kill, fsm.Body, error) {
+	principal, err := principals.find(c)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	request, dryRun, err := readKill(c)
-	if err != nil {
-		return err
-	}
-	answer := &wire.Kill{
-		ID: principal.ID, Status: principal.Status, Handles: c.View().PersonHandles(principal.ID), Known: true, DryRun: dryRun,
-	}
-	showReach(answer, c.View().PrincipalReach(principal.ID))
-	answer.Principals = 1
-	if dryRun {
-		c.SetIndex(c.View().Index())
-		return c.Answer(fasthttp.StatusOK, answer)
-	}
-	change, result, err := api.ProposeStop[*fsm.PrincipalChange](c, fsm.KillPrincipal{ID: principal.ID, KeepActive: request.KeepActive, Reason: request.Reason})
-	if err != nil {
-		return err
-	}
-	answer.Status, answer.Handles, answer.Index = change.Principal.Status, api.NonNil(change.Handles), result.Index
-	return c.AnswerStop(answer, change.Handles)
+	answer := &wire.Kill{ID: principal.ID, Status: principal.Status, Handles: c.View().PersonHandles(principal.ID), Known: true}
+	return answer, fsm.KillPrincipal{ID: principal.ID, KeepActive: request.KeepActive, Reason: request.Reason}, nil
 }
 
-func (a *handlers) principalDelegations(c *api.Call) error {
-	principal, err := findPrincipal(c)
-	if err != nil {
-		return err
-	}
+func principalReach(v *fsm.View, id string) fsm.Reach {
+	reach := v.PrincipalReach(id)
+	reach.Principals = 1
+	return reach
+}
+
+func (a *handlers) principalDelegations(c *api.Call, principal *identity.Principal) error {
 	return a.answerDelegations(c, "", principal.ID)
+}
+
+// stopPrincipal is the Stops function of a principal's deletion.
+func (a *handlers) stopPrincipal(c *api.Call) (*api.Stop, error) {
+	principal, err := principals.find(c)
+	if err != nil || a.RefusesToWeaken(c, fsm.DeletePrincipal{ID: principal.ID}) {
+		return &api.Stop{}, nil
+	}
+	return &api.Stop{Handles: c.View().PersonHandles(principal.ID)}, nil
+}
+
+// stopPatched is the Stops function of a principal's change: a change of status ends what runs.
+func (a *handlers) stopPatched(c *api.Call) (*api.Stop, error) {
+	current, err := principals.find(c)
+	if err != nil {
+		return &api.Stop{}, nil
+	}
+	request, err := api.MergePatch(principalUpdateOf(current), c.HTTP().PostBody())
+	if err != nil || request.Status == current.Status || !validStatus(request.Status) {
+		return &api.Stop{}, nil
+	}
+	return &api.Stop{Handles: c.View().PersonHandles(current.ID)}, nil
 }

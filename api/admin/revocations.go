@@ -10,15 +10,24 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
+var revocations = resource[*identity.Revocation]{
+	noun: "revocation", path: "/api/v1/revocations",
+	page: func(v *fsm.View, after string, limit int) []*identity.Revocation {
+		return v.Revocations(identity.Handle(after), limit)
+	},
+	key:  func(x *identity.Revocation) (string, uint64) { return string(x.Handle), 0 },
+	show: func(_ *api.Call, x *identity.Revocation) any { return api.ShowRevocation(x) },
+}
+
 func (a *handlers) revocationRoutes() []api.Route {
 	return []api.Route{
 		{
-			Method: "POST", Path: "/api/v1/revocations", Name: "revoke", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQuery,
+			Method: "POST", Path: revocations.path, Name: "revoke", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQuery,
 			Request: wire.RevocationRequest{}, Response: wire.Revocation{}, Status: 200, Summary: "Stop a session, a delegation, an agent or a principal; operators also by handles", Handler: a.revoke, Stops: a.stopRequest,
 		},
 		{
-			Method: "GET", Path: "/api/v1/revocations", Name: "listRevocations", Kind: api.KindRead, Roles: api.Watchers, Query: api.Paging,
-			Response: []wire.RevocationRecord{}, Status: 200, Summary: "List the revocation set by handle", Handler: a.listRevocations,
+			Method: "GET", Path: revocations.path, Name: "listRevocations", Kind: api.KindRead, Roles: api.Watchers, Query: api.Paging,
+			Response: []wire.RevocationRecord{}, Status: 200, Summary: "List the revocation set by handle", Handler: revocations.list,
 		},
 	}
 }
@@ -89,53 +98,40 @@ func mayRevoke(c *api.Call, handles []identity.Handle) error {
 // revoke stops what the request names. Naming an agent or a principal is the kill switch; naming a delegation
 // withdraws consent.
 func (a *handlers) revoke(c *api.Call) error {
+	stop, err := a.stopRequest(c)
+	if err != nil {
+		return err
+	}
+	return commitRevocation(c, stop.Keep)
+}
+
+// stopRequest is the Stops function of POST /api/v1/revocations.
+func (a *handlers) stopRequest(c *api.Call) (*api.Stop, error) {
 	request, err := readRevocation(c)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	handles, known := request.Handles, false
+	var keep fsm.Body = fsm.Revoke{Handles: handles, Reason: request.Reason, Replay: request.Replay}
 	switch {
 	case request.SessionID != "":
-		return a.deny(c, []identity.Handle{identity.SessionHandle(request.SessionID)}, request.Reason)
+		handles = []identity.Handle{identity.SessionHandle(request.SessionID)}
+		keep = fsm.Revoke{Handles: handles, Reason: request.Reason}
 	case request.DelegationID != "":
-		return a.revokeDelegation(c, request.DelegationID, request.Reason)
+		handles = []identity.Handle{identity.DelegationHandle(request.DelegationID)}
+		keep = fsm.Revoke{Handles: handles, Reason: request.Reason}
+		if _, known = c.View().Delegation(request.DelegationID); known {
+			keep = fsm.WithdrawDelegation{ID: request.DelegationID, Reason: request.Reason}
+		}
 	case request.AgentID != "":
-		change, result, err := api.ProposeStop[*fsm.AgentChange](c, fsm.KillAgent{Name: request.AgentID, Reason: request.Reason})
-		if err != nil {
-			return err
+		if agent, ok := c.View().Agent(request.AgentID); ok {
+			handles, known = []identity.Handle{agent.Handle()}, true
 		}
-		return answerRevocation(c, change.Handles, result)
+		keep = fsm.KillAgent{Name: request.AgentID, Reason: request.Reason}
 	case request.PrincipalID != "":
-		change, result, err := api.ProposeStop[*fsm.PrincipalChange](c, fsm.KillPrincipal{ID: request.PrincipalID, Reason: request.Reason})
-		if err != nil {
-			return err
-		}
-		return answerRevocation(c, change.Handles, result)
-	default:
-		return a.denyBy(c, fsm.Revoke{Handles: request.Handles, Reason: request.Reason, Replay: request.Replay})
+		handles = c.View().PersonHandles(request.PrincipalID)
+		known = len(handles) > 0
+		keep = fsm.KillPrincipal{ID: request.PrincipalID, Reason: request.Reason}
 	}
-}
-
-func answerRevocation(c *api.Call, handles []identity.Handle, result fsm.Result) error {
-	return c.AnswerStop(&wire.Revocation{Handles: api.NonNil(handles), Known: true, Index: result.Index}, handles)
-}
-
-// revokeDelegation withdraws a delegation, or denies the handle of one that no node has seen.
-func (a *handlers) revokeDelegation(c *api.Call, id, reason string) error {
-	if _, known := c.View().Delegation(id); !known {
-		return a.deny(c, []identity.Handle{identity.DelegationHandle(id)}, reason)
-	}
-	change, result, err := api.ProposeStop[*fsm.DelegationChange](c, fsm.WithdrawDelegation{ID: id, Reason: reason})
-	if err != nil {
-		return err
-	}
-	return answerRevocation(c, change.Handles, result)
-}
-
-func (a *handlers) listRevocations(c *api.Call) error {
-	limit, err := c.Limit()
-	if err != nil {
-		return err
-	}
-	revocations := c.View().Revocations(identity.Handle(c.QueryID("after")), limit+1)
-	return api.AnswerList(c, revocations, limit, api.ShowRevocation, func(r *identity.Revocation) string { return string(r.Handle) })
+	return &api.Stop{Handles: handles, Keep: keep, Answer: &wire.Revocation{Handles: api.NonNil(handles), Known: known}}, nil
 }

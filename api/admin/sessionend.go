@@ -11,18 +11,10 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// sessionStart is when a session's id says that it began.
-func sessionStart(id string) (identity.Instant, error) {
-	return api.IDTime(identity.PrefixSession, id)
-}
-
 func (a *handlers) revokeSession(c *api.Call) error {
-	id, err := c.Param("id")
+	id, err := pathID(c, "id", identity.PrefixSession, "session")
 	if err != nil {
 		return err
-	}
-	if _, err := identity.ParseID(identity.PrefixSession, id); err != nil {
-		return api.NotFound("session", id)
 	}
 	reason, err := readReason(c)
 	if err != nil {
@@ -33,20 +25,7 @@ func (a *handlers) revokeSession(c *api.Call) error {
 			return err
 		}
 	}
-	return a.deny(c, []identity.Handle{identity.SessionHandle(id)}, reason)
-}
-
-// deny revokes handles and answers.
-func (a *handlers) deny(c *api.Call, handles []identity.Handle, reason string) error {
-	return a.denyBy(c, fsm.Revoke{Handles: handles, Reason: reason})
-}
-
-func (a *handlers) denyBy(c *api.Call, revoke fsm.Revoke) error {
-	revoked, result, err := api.ProposeStop[*fsm.Revoked](c, revoke)
-	if err != nil {
-		return err
-	}
-	return c.AnswerStop(&wire.Revocation{Handles: api.NonNil(revoked.Handles), Known: revoked.Known, Index: result.Index}, revoked.Handles)
+	return commitRevocation(c, fsm.Revoke{Handles: []identity.Handle{identity.SessionHandle(id)}, Reason: reason})
 }
 
 func endFilters() []api.Param {
@@ -55,7 +34,7 @@ func endFilters() []api.Param {
 		api.Param{Name: "principal", Doc: "the principal whose sessions end; exactly one of agent and principal is needed", Type: "string"}, api.QueryDryRun, api.QueryReason)
 }
 
-// readSessionsEnd is whose sessions are to end. By design that is one handle: the generation of the agent or the principal,
+// sessionsEnd names the owner of the sessions to end. By design that is one handle: the generation of the agent or the principal,
 // who gets the next one and may go on.
 type sessionsEnd struct {
 	agent, principal, reason string
@@ -80,7 +59,7 @@ func readSessionsEnd(c *api.Call) (e sessionsEnd, err error) {
 	return e, err
 }
 
-// stopSessions is that of the end of all sessions. Whom this node does not know it leaves to the leader.
+// stopSessions is the Stops function of the end of all sessions. Whom this node does not know it leaves to the leader.
 func (a *handlers) stopSessions(c *api.Call) (*api.Stop, error) {
 	e, err := readSessionsEnd(c)
 	if err != nil || e.dryRun {
@@ -131,20 +110,11 @@ func (a *handlers) endSessions(c *api.Call) error {
 	case e.dryRun:
 		return a.countSessions(c, &e, answer)
 	}
-	result, err := a.ProposeStop(c, e.command())
+	done, err := commitStop(c, e.command())
 	if err != nil {
 		return err
 	}
-	switch change := result.Value.(type) {
-	case *fsm.AgentChange:
-		answer.Status, answer.Handles = change.Agent.Status, api.NonNil(change.Handles)
-	case *fsm.PrincipalChange:
-		answer.Status, answer.Handles = change.Principal.Status, api.NonNil(change.Handles)
-	default:
-		_, err := api.ValueOf[*fsm.AgentChange](result)
-		return err
-	}
-	answer.Index = result.Index
+	answer.Status, answer.Handles, answer.Index = done.status, api.NonNil(done.handles), done.index
 	return c.AnswerStop(answer, answer.Handles)
 }
 
@@ -161,4 +131,50 @@ func (a *handlers) countSessions(c *api.Call, e *sessionsEnd, answer *wire.Sessi
 	}
 	c.SetIndex(c.View().Index())
 	return c.Answer(fasthttp.StatusOK, answer)
+}
+
+// stopSession is the Stops function of a session's end.
+func (a *handlers) stopSession(c *api.Call) (*api.Stop, error) {
+	id, err := pathID(c, "id", identity.PrefixSession, "session")
+	if err != nil {
+		return nil, err
+	}
+	reason, err := readReason(c)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.mayEndSession(c, id); err != nil {
+		return nil, err
+	}
+	handles := []identity.Handle{identity.SessionHandle(id)}
+	return &api.Stop{Handles: handles, Keep: fsm.Revoke{Handles: handles, Reason: reason}, Answer: &wire.Revocation{Handles: handles}}, nil
+}
+
+// mayEndSession wants that the caller may end the session: a runtime only those of the agents that its API token lists. The
+// node that is asked looks before it has any other deny the session, and the leader again, for nodes of a version that don't.
+func (a *handlers) mayEndSession(c *api.Call, id string) error {
+	if api.RequireRole(c.Caller().Token, api.Stoppers) == nil || c.Caller().Token.MayRun(identity.AnyAgent) {
+		return nil
+	}
+	session, err := a.OwnedSession(c, id)
+	if err != nil {
+		return err
+	}
+	if !c.Caller().Token.RunsAny(session.Chain) {
+		return foreignSession(c)
+	}
+	return nil
+}
+
+func foreignSession(c *api.Call) error {
+	return identity.Errorf(identity.CodeForbidden, "the session is of an agent that API token %s does not run", c.Caller().Token.ID).
+		WithHint("an operator may end any session; an admin makes tokens for more agents: deputy api-token create --role runtime --agent NAME")
+}
+
+// revokeGlobally answers nothing but that it is done.
+func (a *handlers) revokeGlobally(c *api.Call) error {
+	if err := a.endSessions(c); err != nil {
+		return err
+	}
+	return c.Answer(fasthttp.StatusNoContent, nil)
 }

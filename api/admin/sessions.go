@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/valyala/fasthttp"
 
@@ -114,12 +115,7 @@ func maySeeSessions(c *api.Call, agent string) error {
 // seesAllSessions reports whether the caller may know of the sessions of any agent. A runtime knows of those of the
 // agents that its token lists.
 func seesAllSessions(c *api.Call) bool {
-	for _, role := range api.Readers {
-		if c.Caller().Token.Has(role) {
-			return true
-		}
-	}
-	return c.Caller().Token.MayRun(identity.AnyAgent)
+	return slices.ContainsFunc(api.Readers, c.Caller().Token.Has) || c.Caller().Token.MayRun(identity.AnyAgent)
 }
 
 // revokedBy returns the first of the session's handles that is revoked, or "".
@@ -164,7 +160,7 @@ func (a *handlers) getSession(c *api.Call) error {
 	if err != nil {
 		return err
 	}
-	started, err := sessionStart(id)
+	started, err := api.IDTime(identity.PrefixSession, id)
 	if err != nil {
 		return api.NotFound("session", id)
 	}

@@ -12,6 +12,19 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
+func (a *handlers) settingsRoutes() []api.Route {
+	return []api.Route{
+		{
+			Method: "GET", Path: "/api/v1/settings", Name: "getSettings", Kind: api.KindRead, Roles: api.Readers,
+			Response: wire.Settings{}, Status: 200, Summary: "What holds for the whole cluster", Handler: a.getSettings,
+		},
+		{
+			Method: "PATCH", Path: "/api/v1/settings", Name: "patchSettings", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQueryWith(api.QueryIfRevision), QuerySince: api.SinceIfRevision, Media: api.MediaMergePatch,
+			Request: wire.SettingsUpdate{}, Response: wire.Settings{}, Status: 200, Summary: "Change some of the settings (RFC 7396)", Handler: a.patchSettings,
+		},
+	}
+}
+
 // showSettings shows settings with what follows from the state's past.
 func showSettings(s *identity.Settings, v *fsm.View) wire.Settings {
 	return wire.Settings{

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -11,15 +12,13 @@ import (
 // queryForce confirms a change of signing_alg: see mayResign.
 var queryForce = api.Param{Name: "force", Doc: "true: also where agents are listed that then have to request tokens for one application at a time, as signing_alg differs", Type: "boolean"}
 
-// signingAlgOf returns what an application stores of the algorithm that was wished for: nothing for the default.
-func signingAlgOf(wish, otherwise identity.SigningAlg) identity.SigningAlg {
-	if wish == "" {
-		wish = otherwise
-	}
-	if wish == identity.EdDSA {
+// signingAlgOf returns what an application stores of the algorithm that was requested: nothing for the default.
+func signingAlgOf(requested, otherwise identity.SigningAlg) identity.SigningAlg {
+	alg := cmp.Or(requested, otherwise)
+	if alg == identity.EdDSA {
 		return ""
 	}
-	return wish
+	return alg
 }
 
 const (
@@ -36,8 +35,8 @@ func mayResign(c *api.Call, next *identity.Application) error {
 	var named []string
 	broken := 0
 	for after, last := "", false; !last; {
-		agents := c.View().Agents(after, agentsAtOnce)
-		for _, agent := range agents {
+		page := c.View().Agents(after, agentsAtOnce)
+		for _, agent := range page {
 			if !splits(c, agent, next) || splits(c, agent, nil) {
 				continue
 			}
@@ -45,8 +44,8 @@ func mayResign(c *api.Call, next *identity.Application) error {
 				named = append(named, agent.Name)
 			}
 		}
-		if last = len(agents) < agentsAtOnce; !last {
-			after = agents[len(agents)-1].Name
+		if last = len(page) < agentsAtOnce; !last {
+			after = page[len(page)-1].Name
 		}
 	}
 	if broken == 0 {
@@ -63,14 +62,14 @@ func mayResign(c *api.Call, next *identity.Application) error {
 // mixes reports whether another application has another algorithm, which is rare, and spares a look at all agents.
 func mixes(c *api.Call, next *identity.Application) bool {
 	for after, last := "", false; !last; {
-		applications := c.View().Applications(after, agentsAtOnce)
-		for _, other := range applications {
+		page := c.View().Applications(after, agentsAtOnce)
+		for _, other := range page {
 			if other.Name != next.Name && other.SigningAlg != next.SigningAlg {
 				return true
 			}
 		}
-		if last = len(applications) < agentsAtOnce; !last {
-			after = applications[len(applications)-1].Name
+		if last = len(page) < agentsAtOnce; !last {
+			after = page[len(page)-1].Name
 		}
 	}
 	return false
