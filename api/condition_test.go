@@ -135,7 +135,7 @@ func TestARepeatedRequestExplainsWhereItsSecretIs(t *testing.T) {
 		require.NotContains(t, string(first.Body), `"hint"`)
 		require.Empty(t, first.Header.Get(wire.HeaderReplayed))
 		require.NotContains(t, string(again.Body), `"`+request.secret+`":`)
-		require.Contains(t, string(again.Body), `"hint":"the secret was in the answer to the first request`)
+		require.Contains(t, string(again.Body), `"hint":"only the first response`)
 		require.Contains(t, string(again.Body), "DELETE /api/v1/")
 		require.Equal(t, "true", again.Header.Get(wire.HeaderReplayed))
 	}

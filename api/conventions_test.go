@@ -176,7 +176,7 @@ func TestIdempotencyKey(t *testing.T) {
 	again := n.send("POST", path, articleAgent, idempotencyKey("k1"))
 	replayed := ok[wire.Agent](again, 201)
 	require.Empty(t, replayed.Credential.Secret, "a replay shows no secret")
-	require.Contains(t, replayed.Credential.Hint, "make another with a new key")
+	require.Contains(t, replayed.Credential.Hint, "create another with a new key")
 	first.Credential.Secret, replayed.Credential.Hint = "", ""
 	require.Equal(t, first, replayed)
 	n.send("POST", path, strings.Replace(articleAgent, "3600", "1800", 1), idempotencyKey("k1")).refused(identity.CodeIdempotencyMismatch)

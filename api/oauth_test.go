@@ -256,7 +256,7 @@ func TestDocumentListsExactlyTheRoutes(t *testing.T) {
 	}
 	names := map[string]bool{}
 	for _, route := range n.api.routes {
-		require.Contains(t, d.Paths[route.Path], lower(route.Method))
+		require.Contains(t, d.Paths[route.Path], strings.ToLower(route.Method))
 		require.False(t, names[route.Name], "operation ids are unique: %s", route.Name)
 		names[route.Name] = true
 		if !route.User && (route.Kind == KindRead || route.Kind == KindWrite || route.Kind == KindMint) {

@@ -5,9 +5,11 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/valyala/fasthttp"
 
@@ -39,7 +41,7 @@ func describe(routes []Route, version string) (description, error) {
 			item = object{}
 			paths[r.Path] = item
 		}
-		item[lower(r.Method)] = s.operation(r)
+		item[strings.ToLower(r.Method)] = s.operation(r)
 	}
 	document, err := json.Marshal(object{
 		"openapi": "3.1.0",
@@ -67,14 +69,6 @@ func describe(routes []Route, version string) (description, error) {
 	return description{text: document, tag: `"` + base64.RawURLEncoding.EncodeToString(digest[:12]) + `"`}, nil
 }
 
-func lower(method string) string {
-	b := []byte(method)
-	for i := range b {
-		b[i] |= 0x20
-	}
-	return string(b)
-}
-
 var pathParameter = regexp.MustCompile(`\{([a-z]+)\}`)
 
 func (s *schemas) operation(r *Route) object {
@@ -100,13 +94,13 @@ func (s *schemas) operation(r *Route) object {
 	if r.Kind == KindWrite {
 		parameters = append(parameters, object{
 			"name": wire.HeaderIdempotencyKey, "in": "header", "schema": object{"type": "string", "maxLength": wire.MaxIdempotencyKey},
-			"description": "repeat the write safely; ignored by whatever revokes",
+			"description": "makes a retry of the write safe; revocations ignore it",
 		})
 	}
 	if r.takes(paramIfRevision) {
 		parameters = append(parameters, object{
 			"name": fasthttp.HeaderIfMatch, "in": "header", "schema": object{"type": "string"},
-			"description": "the ETag of the answer that was read, a list of them, or *: 412 where the object has changed since",
+			"description": "the ETag of an earlier response, a list of ETags, or *; the status is 412 if the object has changed",
 		})
 	}
 	if len(parameters) > 0 {
@@ -155,7 +149,7 @@ func (s *schemas) responses(r *Route) object {
 	if r.Proxied {
 		headers := object{}
 		for name, what := range map[string]string{
-			wire.HeaderApplication: "the application", wire.HeaderAgent: "the agent that acts now", wire.HeaderUser: "the user that it acts for, or empty",
+			wire.HeaderApplication: "the application", wire.HeaderAgent: "the acting agent", wire.HeaderUser: "the user that it acts for, or empty",
 			wire.HeaderSession: "the session", wire.HeaderScope: "the token's scopes, separated by spaces",
 		} {
 			headers[name] = object{"description": what, "schema": object{"type": "string"}}
@@ -165,18 +159,18 @@ func (s *schemas) responses(r *Route) object {
 	if r.Kind == KindWrite {
 		success["headers"] = object{
 			wire.HeaderFenced: object{
-				"description": "with wait=fenced: whether no node acts any more on what was before the write; else absent",
+				"description": "with wait=fenced: true if no node serves from older state; otherwise absent",
 				"schema":      object{"type": "string", "enum": []string{"true", "false"}},
 			},
 			wire.HeaderReplayed: object{
-				"description": "true: the Idempotency-Key was used before, and this is what came of it then; else absent",
+				"description": "true: this is the result of an earlier request with the same Idempotency-Key; otherwise absent",
 				"schema":      object{"type": "string", "enum": []string{"true"}},
 			},
 		}
 	}
 	if r.Kind == KindRead {
 		success["headers"] = object{wire.HeaderFresh: object{
-			"description": "false: this node can't vouch for its state right now, so the answer may be old; else absent",
+			"description": "false: this node has no valid lease, so the response may be stale; otherwise absent",
 			"schema":      object{"type": "string", "enum": []string{"false"}},
 		}}
 	}
@@ -190,7 +184,7 @@ func (s *schemas) responses(r *Route) object {
 	}
 	all := object{strconv.Itoa(r.Status): success, "default": refused}
 	if r.Kept {
-		kept := object{"description": "no majority can be reached: the stop is kept, denied at once, and committed when one is back"}
+		kept := object{"description": "no majority is reachable: the node denies the handles now, and commits the stop when a majority returns"}
 		kept["content"] = success["content"]
 		all["202"] = kept
 	}
@@ -349,9 +343,7 @@ func documented(schema object, doc string) object {
 		return schema
 	}
 	copied := object{"description": doc}
-	for name, value := range schema {
-		copied[name] = value
-	}
+	maps.Copy(copied, schema)
 	return copied
 }
 

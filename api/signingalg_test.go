@@ -18,7 +18,7 @@ func TestAgentsThatNeedOneTokenAreListedBeforeASigningAlgChanges(t *testing.T) {
 
 	const path = "/api/v1/applications/gmail"
 	p := n.send("PATCH", path, `{"signing_alg":"ES256"}`, mergePatchBody).refused(identity.CodeConflict)
-	require.Contains(t, p.Detail, "could get none: both")
+	require.Contains(t, p.Detail, "could no longer get it: both")
 	require.Equal(t, identity.EdDSA, ok[wire.Application](n.send("GET", path, nil), 200).SigningAlg)
 	require.Equal(t, identity.ES256, ok[wire.Application](n.send("PATCH", path+"?force=true", `{"signing_alg":"ES256"}`, mergePatchBody), 200).SigningAlg)
 
@@ -30,7 +30,7 @@ func TestAgentsThatNeedOneTokenAreListedBeforeASigningAlgChanges(t *testing.T) {
 
 	const mixed = `{"name":"wiki","audience":"https://wiki.example.com","scopes":["wiki.read"],"signing_alg":"ES256"}`
 	ok[wire.Agent](n.send("POST", "/api/v1/agents", `{"profile":{"name":"reader","agent_type":"autonomous"},"default_scopes":["gmail.read","wiki.read"]}`), 201)
-	require.Contains(t, n.send("POST", "/api/v1/applications", mixed).refused(identity.CodeConflict).Detail, "could get none: reader")
+	require.Contains(t, n.send("POST", "/api/v1/applications", mixed).refused(identity.CodeConflict).Detail, "could no longer get it: reader")
 	ok[wire.Application](n.send("POST", "/api/v1/applications?force=true", mixed), 201)
 
 	settings := ok[wire.Settings](n.send("PATCH", "/api/v1/settings", `{"default_signing_alg":"ES256"}`, mergePatchBody), 200)

@@ -16,7 +16,7 @@ const (
 	MaxJTI = 128
 )
 
-// Skew is how far the clock of whoever made a token may be from this one, in either direction.
+// Skew is how far the clock of a token's issuer may be from this one, in either direction.
 const Skew = 30 * time.Second
 
 // AssertionRules say what a client assertion (RFC 7523 section 2.2; private_key_jwt of OpenID Connect Core section 9)
@@ -24,7 +24,7 @@ const Skew = 30 * time.Second
 type AssertionRules struct {
 	// ClientID is who must have made it: what AssertionClient returned, or the client_id of the request.
 	ClientID string
-	// Audiences are the names of this server, of which one must be in aud: its issuer, and the URLs of its endpoints.
+	// Audiences are the names of this server; aud must contain one: its issuer, and the URLs of its endpoints.
 	Audiences []string
 }
 
@@ -68,7 +68,7 @@ func readAssertion(token []byte, t *compact, c *claims) error {
 	case c.issuer != c.subject:
 		return refuse(ReasonIssuer, `"iss" and "sub" must both be the client's id`)
 	case identity.ValidName(c.subject) != nil:
-		return refuse(ReasonSubject, `"sub" is no client's id`)
+		return refuse(ReasonSubject, `"sub" is not a valid client id`)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (r *AssertionRules) Verify(token []byte, now identity.Instant, keys ...*Key
 		return nil, err
 	}
 	if c.subject != r.ClientID {
-		return nil, refuse(ReasonSubject, `"iss" and "sub" are not the client that asks`)
+		return nil, refuse(ReasonSubject, `"iss" and "sub" are not the requesting client`)
 	}
 	key, set, err := t.verify(keys)
 	if err != nil {

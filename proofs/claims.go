@@ -187,10 +187,10 @@ func (c *claims) inTime(now identity.Instant) error {
 		return refuse(ReasonNotYet, `it was issued at %s ("iat"), and it is %s here; set the clock`, instant(c.issuedAt), now)
 	}
 	if c.seen&claimNotBefore != 0 && instant(c.notBefore) > now.Add(Skew) {
-		return refuse(ReasonNotYet, `it is good from %s on ("nbf"), and it is %s here`, instant(c.notBefore), now)
+		return refuse(ReasonNotYet, `it is valid from %s ("nbf"), and it is %s here`, instant(c.notBefore), now)
 	}
 	if c.seen&claimExpires != 0 && now >= instant(c.expires).Add(Skew) {
-		return refuse(ReasonExpired, `it ended at %s ("exp"), and it is %s here; make a new one`, instant(c.expires), now)
+		return refuse(ReasonExpired, `it expired at %s ("exp"), and it is %s here; make a new one`, instant(c.expires), now)
 	}
 	return nil
 }

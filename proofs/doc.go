@@ -60,7 +60,7 @@
 //     of the algorithm are tried, if they are four at most;
 //   - crit, b64, zip, jku, x5u and x5c are refused, and jwk everywhere but in DPoP proofs. x5t and x5t#S256 are passed
 //     over in ID tokens, since Entra ID and AD FS send them, and refused elsewhere. Other header members are passed
-//     over, as RFC 7515 section 4 wants, but for those that differ from one of these in upper and lower case only: to
+//     over, as RFC 7515 section 4 wants, except for those that differ from one of these in upper and lower case only: to
 //     some readers they are the same. Members of keys are held to that too.
 //
 // Unlike the tokens of package tokens, which have one spelling, these may hold white space, escapes and unknown
@@ -76,9 +76,9 @@
 //
 // # Keys
 //
-// Registered keys are read strictly, since whoever registers one is there to be told what is wrong. Published sets
+// Registered keys are read strictly, since the caller can correct an error. Published sets
 // hold keys for other purposes too, so what is of no use is left out. Private members are refused in both: such a key
-// has leaked. Ed25519 keys of low order, under which anybody can sign, are refused, which crypto/ed25519 does not do;
+// has leaked. Ed25519 keys of low order, which allow forged signatures, are refused, which crypto/ed25519 does not do;
 // so are points off the curve, RSA keys under 2048 and over 4096 bits, and even or tiny exponents.
 //
 // # Replay

@@ -140,7 +140,7 @@ func (r *ProofRules) holds(c *proofClaims, now identity.Instant) error {
 	digest := sha256.Sum256(r.AccessToken)
 	switch {
 	case c.ath == "":
-		return refuse(ReasonMissing, `claim "ath" is missing, which must be the hash of the access token`)
+		return refuse(ReasonMissing, `claim "ath" is missing; it must be the hash of the access token`)
 	case !same(c.ath, encode(digest[:])):
 		return refuse(ReasonTokenHash, `"ath" is not the hash of the access token`)
 	}

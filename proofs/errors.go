@@ -6,8 +6,8 @@ import (
 )
 
 // Reason says why something was refused. Reasons are stable: they may be counted and written to an audit trail.
-// They help whoever runs the other side, so they may also be told to it, but for those of a token that a third
-// party made for somebody else.
+// A caller may see the reason, unless a third party made the token
+// for another recipient.
 type Reason string
 
 // The reasons, in about the order in which they are looked for.
@@ -23,9 +23,9 @@ const (
 	ReasonSignature   Reason = "signature"          // not signed by that key
 	ReasonMissing     Reason = "missing"            // a claim that must be there is not
 	ReasonIssuer      Reason = "issuer"             // iss is not who it should be
-	ReasonSubject     Reason = "subject"            // sub is not who it should be, or is nobody
-	ReasonAudience    Reason = "audience"           // made for somebody else
-	ReasonParty       Reason = "authorized-party"   // azp is missing or somebody else
+	ReasonSubject     Reason = "subject"            // sub is wrong or invalid
+	ReasonAudience    Reason = "audience"           // made for another recipient
+	ReasonParty       Reason = "authorized-party"   // azp is missing or not accepted
 	ReasonNotYet      Reason = "not-yet"            // iat or nbf is in the future
 	ReasonExpired     Reason = "expired"            // exp has come, or a proof's window has closed
 	ReasonTooOld      Reason = "too-old"            // issued too long ago, whatever exp says

@@ -143,7 +143,7 @@ func (r *IdentityGrantRules) Verify(token []byte, now identity.Instant, keys *Ke
 	case c.audience != 1 || c.audiences[0] != r.Audience:
 		return nil, refuse(ReasonAudience, `"aud" must be %q and nothing else`, r.Audience)
 	case c.clientID != r.ClientID:
-		return nil, refuse(ReasonParty, `"client_id" is not the client that asks`)
+		return nil, refuse(ReasonParty, `"client_id" is not the requesting client`)
 	}
 	if err := c.inTime(now); err != nil {
 		return nil, err

@@ -48,13 +48,13 @@ type IDToken struct {
 	Key             *Key // that signed it
 }
 
-// VerifiedEmail returns the address that the issuer vouches for, or an *Error.
+// VerifiedEmail returns the address that the issuer has verified, or an *Error.
 func (t *IDToken) VerifiedEmail() (string, error) {
 	switch {
 	case t.Email == "":
-		return "", refuse(ReasonSubject, `claim "email" is missing, by which this issuer's users are named; ask for the scope email`)
+		return "", refuse(ReasonSubject, `claim "email" is missing, but it identifies this issuer's users; request the scope email`)
 	case !t.EmailVerified:
-		return "", refuse(ReasonSubject, `"email_verified" is not true, and an address that nobody verified names no one`)
+		return "", refuse(ReasonSubject, `"email_verified" is not true, and an unverified address can't identify a user`)
 	}
 	return t.Email, nil
 }
@@ -127,7 +127,7 @@ func (c *idClaims) read(name string, s scanner) {
 	case "typ", "token_use":
 		// Keycloak and Cognito sign access tokens with the same key and header, and say here what a token is for.
 		if kind := s.stringOf(name); kind != "ID" && kind != "id" {
-			s.refuse(ReasonType, "claim %q says that it is not an ID token", name)
+			s.refuse(ReasonType, "claim %q shows that it is not an ID token", name)
 		}
 	default:
 		s.Skip()
@@ -214,7 +214,7 @@ func (r *IDTokenRules) forUs(c *idClaims) error {
 	}
 	switch {
 	case c.azp == "" && c.audience > 1:
-		return refuse(ReasonParty, `"azp" is missing, which must be there where "aud" has several values`)
+		return refuse(ReasonParty, `"azp" is missing; it is required if "aud" has several values`)
 	case c.azp != "" && !slices.Contains(r.Audiences, c.azp):
 		return refuse(ReasonParty, `"azp" must be one of the client ids that are accepted from this issuer: %q`, r.Audiences)
 	}

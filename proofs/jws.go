@@ -10,7 +10,7 @@ import (
 // Algorithm is a JWS algorithm (RFC 7518 section 3.1, RFC 8037 section 3.1).
 type Algorithm string
 
-// The algorithms that are accepted. All are asymmetric, and each key is for one of them only, but for RSA keys that name none.
+// The algorithms that are accepted. All are asymmetric, and each key is for one of them only, except for RSA keys that name none.
 const (
 	EdDSA Algorithm = "EdDSA" // with Ed25519, and no other curve
 	ES256 Algorithm = "ES256" // ECDSA on P-256 with SHA-256
@@ -88,7 +88,7 @@ func (t *compact) parse(token []byte, u *use) error {
 	header, rest, _ := bytes.Cut(token, []byte{'.'})
 	payload, signature, ok := bytes.Cut(rest, []byte{'.'})
 	if !ok || bytes.IndexByte(signature, '.') >= 0 {
-		return malformed("the %s has not three segments; only the compact form of a JWS is read", u.what)
+		return malformed("the %s does not have three segments; send a JWS in compact form", u.what)
 	}
 	t.signed = token[:len(header)+1+len(payload)]
 	if segment.DecodedLen(len(signature)) > len(t.signature) {
@@ -112,7 +112,7 @@ func (t *compact) parse(token []byte, u *use) error {
 }
 
 func notBase64(what string) error {
-	return malformed("the %s is not unpadded base64url in its only spelling (RFC 7515 section 2)", what)
+	return malformed("the %s is not canonical unpadded base64url (RFC 7515 section 2)", what)
 }
 
 // decode copies once for what fits on the stack.
@@ -151,7 +151,7 @@ func (t *compact) readHeader(text string, u *use) error {
 			}
 		case "jwk":
 			if !u.embedsKey {
-				s.refuse(ReasonHeader, `a %s must not bring a key along ("jwk"); name a registered one with "kid"`, u.what)
+				s.refuse(ReasonHeader, `a %s must not embed a key ("jwk"); name a registered one with "kid"`, u.what)
 				break
 			}
 			t.jwk.read(s)
@@ -232,7 +232,7 @@ func (t *compact) verify(sets []*Keys) (key *Key, set int, err error) {
 	}
 	switch {
 	case tries > 0:
-		return nil, 0, refuse(ReasonSignature, "none of the keys that could have signed it did")
+		return nil, 0, refuse(ReasonSignature, "the signature matches none of the candidate keys")
 	case named && t.hasKID:
 		return nil, 0, refuse(ReasonAlgorithm, `the key that "kid" names is not for the algorithm of the header`)
 	case t.hasKID:

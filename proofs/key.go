@@ -72,7 +72,7 @@ func (k *Key) verify(alg Algorithm, signed, signature []byte) bool {
 // material are the members of which a key is made (RFC 7518 section 6, RFC 8037 section 2).
 type material struct{ kty, crv, x, y, n, e string }
 
-// jwk are the members of a JSON Web Key (RFC 7517), as somebody wrote them.
+// jwk are the members of a JSON Web Key (RFC 7517), before validation.
 type jwk struct {
 	material
 	there            bool
@@ -191,7 +191,7 @@ func (j *jwk) public() (Key, error) {
 	case err != nil:
 		return Key{}, err
 	case j.hasAlg && algorithmOf(j.alg) != k.alg:
-		return Key{}, refuse(ReasonKey, `a key of its kind is used with %s only, and its "alg" says otherwise`, k.kindAlgorithms())
+		return Key{}, refuse(ReasonKey, `a key of its kind is used with %s only, but its "alg" differs`, k.kindAlgorithms())
 	case j.hasUse && j.use != "sig":
 		return Key{}, refuse(ReasonKey, `its "use" is not "sig"`)
 	case j.hasOps && !j.verifies:
@@ -207,7 +207,7 @@ func (k *Key) setEd25519() error {
 		return err
 	}
 	if weakEd25519(x) {
-		return refuse(ReasonKey, `its "x" is no Ed25519 public key: not in its only spelling, or one under which anybody can sign`)
+		return refuse(ReasonKey, `its "x" is not a safe Ed25519 public key: it is not canonical, or it has a low order`)
 	}
 	k.ed25519 = x
 	return nil
@@ -223,8 +223,8 @@ func (k *Key) kindAlgorithms() string {
 
 func (k *Key) setECDSA(curve elliptic.Curve) (err error) {
 	size := coordinateSize(curve)
-	var room [1 + 2*maxCoordinate]byte
-	point := room[:1+2*size]
+	var buffer [1 + 2*maxCoordinate]byte
+	point := buffer[:1+2*size]
 	point[0] = 4
 	if err := decodeExactly(point[1:1+size], "x", k.material.x); err != nil {
 		return err
@@ -233,19 +233,19 @@ func (k *Key) setECDSA(curve elliptic.Curve) (err error) {
 		return err
 	}
 	if k.ecdsa, err = ecdsa.ParseUncompressedPublicKey(curve, point); err != nil {
-		return refuse(ReasonKey, `its "x" and "y" are no point of %s`, k.material.crv)
+		return refuse(ReasonKey, `its "x" and "y" are not a point on %s`, k.material.crv)
 	}
 	return nil
 }
 
 func (k *Key) setRSA() error {
-	var roomN [maxModulusBits / 8]byte
-	var roomE [maxExponentLen]byte
-	n, err := decodeMember(roomN[:], "n", k.material.n)
+	var bufferN [maxModulusBits / 8]byte
+	var bufferE [maxExponentLen]byte
+	n, err := decodeMember(bufferN[:], "n", k.material.n)
 	if err != nil {
 		return err
 	}
-	e, err := decodeMember(roomE[:], "e", k.material.e)
+	e, err := decodeMember(bufferE[:], "e", k.material.e)
 	if err != nil {
 		return err
 	}
@@ -260,7 +260,7 @@ func (k *Key) setRSA() error {
 	case bits < minModulusBits || bits > maxModulusBits:
 		return refuse(ReasonKey, "it has %d bits; RSA keys must have %d to %d", bits, minModulusBits, maxModulusBits)
 	case modulus.Bit(0) == 0:
-		return refuse(ReasonKey, `its "n" is even, so it is no product of two large primes`)
+		return refuse(ReasonKey, `its "n" is even, so it is not a product of two large primes`)
 	case exponent < minExponent || exponent > maxExponent || exponent%2 == 0:
 		return refuse(ReasonKey, `its "e" must be odd, at least %d and below 2^31; it is usually 65537`, minExponent)
 	}
@@ -269,20 +269,20 @@ func (k *Key) setRSA() error {
 }
 
 // decodeExactly reads base64url of as many bytes as fit.
-func decodeExactly(room []byte, name, text string) error {
-	value, err := decodeMember(room, name, text)
-	if err == nil && len(value) != len(room) {
+func decodeExactly(buffer []byte, name, text string) error {
+	value, err := decodeMember(buffer, name, text)
+	if err == nil && len(value) != len(buffer) {
 		return wrongSize(name, len(value))
 	}
 	return err
 }
 
-// decodeMember reads base64url of one byte or more into the room.
-func decodeMember(room []byte, name, text string) ([]byte, error) {
+// decodeMember reads base64url of one byte or more into the buffer.
+func decodeMember(buffer []byte, name, text string) ([]byte, error) {
 	if text == "" {
 		return nil, refuse(ReasonMissing, "%q is missing from the key", name)
 	}
-	if n := segment.DecodedLen(len(text)); n > len(room) {
+	if n := segment.DecodedLen(len(text)); n > len(buffer) {
 		return nil, wrongSize(name, n)
 	}
 	// encoding/base64 skips line breaks.
@@ -290,13 +290,13 @@ func decodeMember(room []byte, name, text string) ([]byte, error) {
 	ok := visible(text)
 	if ok {
 		var err error
-		n, err = segment.Decode(room, []byte(text))
+		n, err = segment.Decode(buffer, []byte(text))
 		ok = err == nil
 	}
 	if !ok || n == 0 {
-		return nil, malformed("%q is not unpadded base64url in its only spelling", name)
+		return nil, malformed("%q is not canonical unpadded base64url", name)
 	}
-	return room[:n], nil
+	return buffer[:n], nil
 }
 
 func wrongSize(name string, n int) error {
@@ -325,16 +325,16 @@ func (m *material) appendMembers(b []byte) []byte {
 }
 
 func (m *material) thumbprint() string {
-	var room [maxModulusBits/8*4/3 + 64]byte
-	text := append(m.appendMembers(append(room[:0], '{')), '}')
+	var buffer [maxModulusBits/8*4/3 + 64]byte
+	text := append(m.appendMembers(append(buffer[:0], '{')), '}')
 	digest := sha256.Sum256(text)
 	return encode(digest[:])
 }
 
 // encode writes base64url without padding.
 func encode(data []byte) string {
-	var room [base64Digest]byte
-	return string(base64.RawURLEncoding.AppendEncode(room[:0], data))
+	var buffer [base64Digest]byte
+	return string(base64.RawURLEncoding.AppendEncode(buffer[:0], data))
 }
 
 // base64Digest is the length of a SHA-256 in base64url.

@@ -54,7 +54,7 @@ func parseKeys(text []byte, most int, lenient bool) (*Keys, error) {
 	if len(k.keys) == 0 {
 		detail := "there is no key in it"
 		if len(k.skipped) > 0 {
-			detail = "no key in it is of use: " + strings.Join(k.skipped, "; ")
+			detail = "it contains no usable key: " + strings.Join(k.skipped, "; ")
 		}
 		return nil, refuse(ReasonKey, "%s", detail)
 	}
@@ -66,7 +66,7 @@ func parseKeys(text []byte, most int, lenient bool) (*Keys, error) {
 	}
 	// What is stored must be readable again, and the names that were added have made it longer.
 	if n := len(k.Canonical()); n > MaxKeysBytes {
-		return nil, refuse(ReasonTooLong, "the keys of use have %d bytes with their names; at most %d are allowed", n, MaxKeysBytes)
+		return nil, refuse(ReasonTooLong, "the usable keys have %d bytes with their names; at most %d are allowed", n, MaxKeysBytes)
 	}
 	return k, nil
 }

@@ -8,7 +8,7 @@ import (
 
 // Use is what the use of a signed statement is remembered by. Assertion.Use and Proof.Use make it.
 type Use struct {
-	Key    [sha256.Size]byte // of its kind, of whoever chose the jti, and of the jti
+	Key    [sha256.Size]byte // of its kind, of the jti's issuer, and of the jti
 	Until  identity.Instant  // from then on the statement is refused anyway
 	Issued identity.Instant  // of an assertion
 	Nonce  string            // of a proof, "" where it has none

@@ -61,7 +61,7 @@ func NewReplay(entries int) *Replay {
 	return r
 }
 
-// ReplayKey makes the key for Seen of a use, of whoever chose the jti, and of the jti.
+// ReplayKey makes the key for Seen of a use, of the jti's issuer, and of the jti.
 func ReplayKey(kind, holder, jti string) [sha256.Size]byte {
 	var room [512]byte
 	b := room[:0]
@@ -121,7 +121,7 @@ func (s *replayShard) add(e replaySlot, hash uint64, seed maphash.Seed, now iden
 }
 
 // find looks for an entry that has not expired, and else for the slot to put it: that of an expired entry on the way,
-// or the empty one at its end. It returns -1 where there is no room without growing.
+// or the empty one at its end. It returns -1 where there is no space without growing.
 func (s *replayShard) find(e *replaySlot, hash uint64, now identity.Instant) (place int, found bool) {
 	place = -1
 	for i, n := hash, 0; n < len(s.slots); i, n = i+1, n+1 {
@@ -145,7 +145,7 @@ func (s *replayShard) find(e *replaySlot, hash uint64, now identity.Instant) (pl
 }
 
 // makeRoom drops expired entries and sizes the table for those that are left and half as many again. It reports
-// whether there is room for one more.
+// whether there is space for one more.
 func (s *replayShard) makeRoom(seed maphash.Seed, now identity.Instant) bool {
 	full := s.used >= s.most
 	if full && int64(now) < s.swept+replaySweep && int64(now) >= s.swept {
@@ -177,7 +177,7 @@ func (s *replayShard) makeRoom(seed maphash.Seed, now identity.Instant) bool {
 	return true
 }
 
-// insert puts an entry that is not there into a table that has room.
+// insert puts an entry that is not there into a table that has space.
 func (s *replayShard) insert(e *replaySlot, seed maphash.Seed) {
 	var key [16]byte
 	binary.BigEndian.PutUint64(key[:], e.hi)

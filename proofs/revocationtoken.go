@@ -6,7 +6,7 @@ import "github.com/deputy-id/deputy/identity"
 // sessions (global-token-revocation+jwt).
 type RevocationTokenRules struct {
 	Issuer    string   // what iss must be, to the letter
-	Audiences []string // of this server, of which one must be in aud
+	Audiences []string // of this server; aud must contain one
 }
 
 var revocationUse = &use{

@@ -53,7 +53,7 @@ func (r *WorkloadRules) Verify(token []byte, now identity.Instant, keys ...*Keys
 	}
 	for _, audience := range c.audiences[:c.audience] {
 		if !slices.Contains(r.Audiences, audience) {
-			return 0, refuse(ReasonAudience, `"aud" may hold nothing but one of %q`, r.Audiences)
+			return 0, refuse(ReasonAudience, `"aud" may contain only values from %q`, r.Audiences)
 		}
 	}
 	if err := c.inTime(now); err != nil {

@@ -39,11 +39,11 @@ func (a *handlers) agentRoutes() []api.Route {
 		},
 		{
 			Method: "PUT", Path: path + "/{id}", Name: "replaceAgent", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryRevoke, api.QueryIfRevision), QuerySince: api.SinceIfRevision,
-			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 200, Summary: "Replace what may be set of an agent", Handler: agents.with(a.updateAgent),
+			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 200, Summary: "Replace an agent's profile and settings", Handler: agents.with(a.updateAgent),
 		},
 		{
 			Method: "PATCH", Path: path + "/{id}", Name: "patchAgent", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryRevoke, api.QueryIfRevision), QuerySince: api.SinceIfRevision, Media: api.MediaMergePatch,
-			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 200, Summary: "Change some of an agent (RFC 7396)", Handler: agents.with(a.updateAgent),
+			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 200, Summary: "Update an agent's profile and settings (RFC 7396)", Handler: agents.with(a.updateAgent),
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}", Name: "deleteAgent", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryReason, api.QueryIfRevision), QuerySince: api.SinceIfRevision,
@@ -51,15 +51,15 @@ func (a *handlers) agentRoutes() []api.Route {
 		},
 		{
 			Method: "GET", Path: path + "/{id}/access", Name: "getAgentAccess", Kind: api.KindRead, Roles: api.Readers,
-			Response: wire.Access{}, Status: 200, Summary: "What the agent may get right now, and where each scope comes from", Handler: agents.with(a.agentAccess),
+			Response: wire.Access{}, Status: 200, Summary: "List the scopes that an agent can get now, and their sources", Handler: agents.with(a.agentAccess),
 		},
 		{
 			Method: "POST", Path: path + "/{id}/revoke", Name: "revokeAgent", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQueryWith(api.QueryDryRun),
-			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "The kill switch: end every session of the agent", Handler: kill.handle, Stops: kill.stop,
+			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "Revoke all sessions of an agent (kill switch)", Handler: kill.handle, Stops: kill.stop,
 		},
-		lifecycle("activate", "activateAgent", "Let the agent start sessions again", identity.StatusActive),
-		lifecycle("suspend", "suspendAgent", "End the agent's sessions and let none start", identity.StatusSuspended),
-		lifecycle("deactivate", "deactivateAgent", "Take the agent out of service", identity.StatusDeactivated),
+		lifecycle("activate", "activateAgent", "Activate an agent, so that it can start sessions again", identity.StatusActive),
+		lifecycle("suspend", "suspendAgent", "Suspend an agent: revoke its sessions and refuse new ones", identity.StatusSuspended),
+		lifecycle("deactivate", "deactivateAgent", "Deactivate an agent", identity.StatusDeactivated),
 	}, a.credentialRoutes(path, "Agent", credentialOwner{fsm.OwnerAgent})...)
 }
 

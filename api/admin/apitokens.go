@@ -19,7 +19,7 @@ func (a *handlers) apiTokenRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "POST", Path: apiTokens.path, Name: "createAPIToken", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQuery,
-			Request: wire.APITokenRequest{}, Response: wire.APIToken{}, Status: 201, Summary: "Make an API token, shown once", Handler: a.createAPIToken,
+			Request: wire.APITokenRequest{}, Response: wire.APIToken{}, Status: 201, Summary: "Create an API token; its secret is shown once", Handler: a.createAPIToken,
 		},
 		{
 			Method: "GET", Path: apiTokens.path, Name: "listAPITokens", Kind: api.KindRead, Roles: api.Auditors, Query: api.Paging,
@@ -27,10 +27,10 @@ func (a *handlers) apiTokenRoutes() []api.Route {
 		},
 		{
 			Method: "DELETE", Path: apiTokens.path + "/{id}", Name: "deleteAPIToken", Kind: api.KindWrite, Roles: api.Admins,
-			Query: api.WriteQueryWith(api.Param{Name: "compromised", Doc: "true: it has leaked, so end whatever it has made as well", Type: "boolean"},
+			Query: api.WriteQueryWith(api.Param{Name: "compromised", Doc: "true: the token has leaked, so also revoke the delegations, credentials, API tokens and issuers that it created", Type: "boolean"},
 				api.QueryDryRun),
 			QuerySince: map[string]fsm.Format{"compromised": 2, "dry_run": 2},
-			Response:   wire.Deleted{}, Status: 200, Summary: "Delete an API token and end what was minted with it", Handler: a.deleteAPIToken, Stops: a.stopAPIToken,
+			Response:   wire.Deleted{}, Status: 200, Summary: "Delete an API token and revoke the sessions that it started", Handler: a.deleteAPIToken, Stops: a.stopAPIToken,
 		},
 	}
 }
@@ -132,7 +132,7 @@ func (a *handlers) finishRemoval(c *api.Call) (index uint64) {
 		}
 		result, err := a.Commit(c, fsm.Command{Time: a.Now(), By: c.Caller().ID(), Body: fsm.Purge{}})
 		if err != nil {
-			a.Logger.Warn("removing what a leaked API token has made goes on in the background", "request", string(c.ID()), "error", err)
+			a.Logger.Warn("the removal of a leaked API token's objects continues in the background", "request", string(c.ID()), "error", err)
 			break
 		}
 		index = result.Index
@@ -160,7 +160,7 @@ func showMade(answer *wire.Deleted, token *identity.APIToken, made *fsm.Made, co
 	add(&answer.Remaining, "nodes", made.Members)
 	add(&answer.Remaining, "policies", made.Policies)
 	if token.By == "" {
-		answer.Note = "what was made before the upgrade to format 2 does not say by whom: it is not listed, and goes on"
+		answer.Note = "objects from before the upgrade to format 2 have no recorded creator, so they are not listed and remain valid"
 	}
 }
 

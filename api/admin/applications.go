@@ -32,11 +32,11 @@ func (a *handlers) applicationRoutes() []api.Route {
 		},
 		{
 			Method: "PUT", Path: path + "/{id}", Name: "replaceApplication", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryIfRevision, queryForce), QuerySince: api.SinceIfRevision,
-			Request: wire.ApplicationRequest{}, Response: wire.Application{}, Status: 200, Summary: "Replace what may be set of an application", Handler: applications.with(a.updateApplication),
+			Request: wire.ApplicationRequest{}, Response: wire.Application{}, Status: 200, Summary: "Replace an application's settings", Handler: applications.with(a.updateApplication),
 		},
 		{
 			Method: "PATCH", Path: path + "/{id}", Name: "patchApplication", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryIfRevision, queryForce), QuerySince: api.SinceIfRevision, Media: api.MediaMergePatch,
-			Request: wire.ApplicationRequest{}, Response: wire.Application{}, Status: 200, Summary: "Change some of an application (RFC 7396)", Handler: applications.with(a.updateApplication),
+			Request: wire.ApplicationRequest{}, Response: wire.Application{}, Status: 200, Summary: "Update an application (RFC 7396)", Handler: applications.with(a.updateApplication),
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}", Name: "deleteApplication", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryIfRevision), QuerySince: api.SinceIfRevision,

@@ -23,12 +23,12 @@ var approvals = resource[*identity.Approval]{
 func (a *handlers) approvalRoutes() []api.Route {
 	path := approvals.path
 	filters := append([]api.Param{
-		{Name: "status", Doc: "only those that are pending, approved, denied, consumed or expired", Type: "string"}, {Name: "agent", Doc: "only those of this agent", Type: "string"},
+		{Name: "status", Doc: "filter by status: pending, approved, denied, consumed or expired", Type: "string"}, {Name: "agent", Doc: "filter by agent", Type: "string"},
 	}, api.Paging...)
 	return []api.Route{
 		{
 			Method: "POST", Path: path, Name: "requestApproval", Kind: api.KindWrite, Roles: api.Runtimes, Clients: true, Query: api.WriteQuery,
-			Request: wire.ApprovalRequest{}, Response: wire.Approval{}, Status: 201, Summary: "Ask for a human's answer; what is asked already is answered with that one", Handler: a.createApproval,
+			Request: wire.ApprovalRequest{}, Response: wire.Approval{}, Status: 201, Summary: "Request an approval, or get the existing one for the same request", Handler: a.createApproval,
 		},
 		{
 			Method: "GET", Path: path, Name: "listApprovals", Kind: api.KindRead, Roles: approvalLists, Query: filters,
@@ -36,20 +36,20 @@ func (a *handlers) approvalRoutes() []api.Route {
 		},
 		{
 			Method: "GET", Path: path + "/{id}", Name: "getApproval", Kind: api.KindRead, Roles: approvalReaders, Clients: true,
-			Query:    []api.Param{{Name: "wait_seconds", Doc: "0 to 30: answer when it is decided, or after that time", Type: "integer"}},
+			Query:    []api.Param{{Name: "wait_seconds", Doc: "seconds to wait for a decision, 0 to 30", Type: "integer"}},
 			Response: wire.Approval{}, Status: 200, Summary: "Get an approval, or wait for its decision", Handler: a.getApproval,
 		},
 		{
 			Method: "POST", Path: path + "/{id}/approve", Name: "approve", Kind: api.KindWrite, Roles: approvers, Query: api.WriteQuery,
-			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Say yes to what somebody else has asked for", Handler: a.decideApproval(true),
+			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Approve another caller's request", Handler: a.decideApproval(true),
 		},
 		{
 			Method: "POST", Path: path + "/{id}/deny", Name: "deny", Kind: api.KindWrite, Roles: approvers, Query: api.WriteQuery,
-			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Say no, or take back a yes that was not used yet", Handler: a.decideApproval(false),
+			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Deny a request, or withdraw an unused approval", Handler: a.decideApproval(false),
 		},
 		{
 			Method: "POST", Path: path + "/{id}/consume", Name: "consumeApproval", Kind: api.KindWrite, Roles: api.Runtimes, Clients: true, Query: api.WriteQuery,
-			Request: wire.ApprovalUse{}, Response: wire.Approval{}, Status: 200, Summary: "Use an approval up, as minting the session that it is for does", Handler: a.consumeApproval,
+			Request: wire.ApprovalUse{}, Response: wire.Approval{}, Status: 200, Summary: "Consume an approval", Handler: a.consumeApproval,
 		},
 	}
 }
@@ -73,7 +73,7 @@ func (a *handlers) createApproval(c *api.Call) error {
 	if err := c.MayAsk(wanted.Agent, wanted.Kind, wanted.Application); err != nil {
 		return err
 	}
-	// No approval brings back who was stopped, so that nobody is to be asked for one.
+	// An approval can't reactivate a stopped agent or principal, so do not request one.
 	if agent, ok := c.View().Agent(wanted.Agent); ok {
 		principal, _ := c.View().Principal(wanted.Principal)
 		if err := policy.MayAct(agent, principal); err != nil {
@@ -102,12 +102,12 @@ func hasShare(c *api.Call, wanted *identity.Approval) error {
 	if c.View().PendingApprovals(wanted.Agent, c.Caller().ID(), c.Now()) < identity.MaxApprovalShare {
 		return nil
 	}
-	return identity.Errorf(identity.CodeLimitReached, "%s has asked for %d approvals of agent %q that nobody has decided yet; more are not allowed",
+	return identity.Errorf(identity.CodeLimitReached, "%s has %d pending approvals for agent %q; more are not allowed",
 		c.Caller().ID(), identity.MaxApprovalShare, wanted.Agent).
-		WithHint("have them decided, or wait until they expire")
+		WithHint("wait until they are decided or expire")
 }
 
-// approvalOf makes the domain's approval of a request. What it is good for follows from what is shown to whoever decides,
+// approvalOf makes the domain's approval of a request. What it is good for follows from what is shown to the approver,
 // and from nothing else.
 func approvalOf(c *api.Call, r *wire.ApprovalRequest) (*identity.Approval, error) {
 	lasts := cmp.Or(r.ExpiresInSeconds, identity.DefaultApprovalSeconds)
@@ -214,7 +214,7 @@ func seesApproval(c *api.Call, x *identity.Approval) bool {
 	case c.Caller().Agent != nil:
 		return c.Caller().Agent.Name == x.Agent
 	case c.Caller().Application != nil:
-		// Agents and applications may share a name, so that who asked does not tell.
+		// Agents and applications may share a name, so the requester's name is not enough.
 		own := c.Caller().Application
 		return x.Kind == identity.ApprovalTool && (x.Application == own.Name || x.Application == own.Audience)
 	}
@@ -257,7 +257,7 @@ func approvalWait(c *api.Call) (time.Duration, error) {
 	return time.Duration(seconds) * time.Second, nil
 }
 
-// decideApproval answers an approval. That whoever asked may not approve, the log decides.
+// decideApproval approves or denies. Apply checks that the approver is not a requester.
 func (a *handlers) decideApproval(yes bool) func(*api.Call) error {
 	return func(c *api.Call) error {
 		id, err := c.Param("id")
@@ -285,7 +285,7 @@ func (a *handlers) consumeApproval(c *api.Call) error {
 		return err
 	}
 	if len(use.Binding) > 64 || len(use.UsedFor) > identity.MaxReasonLength {
-		return api.InvalidField("/binding", "or used_for is longer than any is")
+		return api.InvalidField("/binding", "or used_for is too long")
 	}
 	approval, ok := c.View().Approval(id)
 	if !ok {
@@ -294,7 +294,7 @@ func (a *handlers) consumeApproval(c *api.Call) error {
 	if err := c.MayAsk(approval.Agent, approval.Kind, approval.Application); err != nil {
 		return err
 	}
-	// Under the client's Idempotency-Key the second use would be told that it was the first.
+	// Under the client's Idempotency-Key the second use would get the result of the first.
 	used, _, err := api.ProposeStop[*identity.Approval](c, fsm.ConsumeApproval{ID: id, Agent: approval.Agent, Binding: use.Binding, For: use.UsedFor})
 	if err != nil {
 		return err
@@ -341,5 +341,5 @@ func (a *handlers) waitDecided(c *api.Call, id string, timeout time.Duration) er
 // maxPolling bounds the requests that wait for approvals.
 const maxPolling = api.MaxWaiters / 2
 
-// pollPause is the least time between two looks at an approval that somebody waits for.
+// pollPause is the minimum interval between two reads of an awaited approval.
 const pollPause = 25 * time.Millisecond

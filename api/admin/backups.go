@@ -18,11 +18,11 @@ func (a *handlers) backupRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "GET", Path: api.SnapshotPath, Name: "saveSnapshot", Kind: api.KindRead, Roles: api.Admins, Produces: api.MediaBinary,
-			Response: []byte{}, Status: 200, Summary: "Back the state up: no signing keys, join tokens or members, but the hashes of secrets", Handler: a.saveSnapshot,
+			Response: []byte{}, Status: 200, Summary: "Download a backup; it includes secret hashes, but no signing keys, join tokens or members", Handler: a.saveSnapshot,
 		},
 		{
 			Method: "POST", Path: api.SnapshotPath, Name: "restoreSnapshot", Kind: api.KindLead, Roles: api.Admins, Media: api.MediaBinary,
-			Request: []byte{}, Response: wire.Restored{}, Status: 200, Summary: "Restore a backup into a cluster that holds nothing yet; asked of the leader", Handler: a.restoreSnapshot,
+			Request: []byte{}, Response: wire.Restored{}, Status: 200, Summary: "Restore a backup into an empty cluster; send it to the leader", Handler: a.restoreSnapshot,
 		},
 	}
 }
@@ -30,11 +30,11 @@ func (a *handlers) backupRoutes() []api.Route {
 const (
 	// maxBackups bounds those that are taken at a time: each keeps the state as it was from being forgotten.
 	maxBackups = 2
-	// restoreDeadline bounds a restore. It is there to end one that hangs, not to hurry anybody.
+	// restoreDeadline bounds a restore. It only ends a restore that hangs.
 	restoreDeadline = 6 * time.Hour
 )
 
-// saveSnapshot streams a backup of this node's state. A node that can't vouch for its state may be all that is left:
+// saveSnapshot streams a backup of this node's state. A node without a valid lease may be all that is left:
 // it answers too, with a mark.
 func (a *handlers) saveSnapshot(c *api.Call) error {
 	if !a.Quotas.Backups.Enter(maxBackups) {
@@ -67,7 +67,7 @@ func (a *handlers) restoreSnapshot(c *api.Call) error {
 	if !c.HTTP().Request.IsBodyStream() {
 		return identity.Errorf(identity.CodeInvalid, "the request has no body").WithHint("send the backup, such as with curl --data-binary @FILE")
 	}
-	size := int64(c.HTTP().Request.Header.ContentLength()) // below zero: not told
+	size := int64(c.HTTP().Request.Header.ContentLength()) // below zero: unknown
 	if size > api.MaxBackup {
 		return api.TooLargeBackup()
 	}
@@ -95,7 +95,7 @@ func (a *handlers) restoreSnapshot(c *api.Call) error {
 func (a *handlers) notLeader(view *fsm.View) error {
 	for _, s := range a.Cluster.Servers() {
 		if m, ok := view.Member(s.ID); ok && s.Leader && s.ID != a.NodeID {
-			return identity.Errorf(identity.CodeNotLeader, "only the leader takes a backup, and that is %s", s.ID).
+			return identity.Errorf(identity.CodeNotLeader, "only the leader, %s, can restore a backup", s.ID).
 				WithHint("ask %s", m.PublicURL)
 		}
 	}

@@ -15,31 +15,31 @@ func (a *handlers) clusterRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "POST", Path: "/api/v1/cluster/rotate-keys", Name: "rotateKeys", Kind: api.KindWrite, Roles: api.Operators, Query: api.WriteQuery,
-			Response: wire.Change{}, Status: 200, Summary: "Have every node make a new token key", Handler: a.rotateKeys,
+			Response: wire.Change{}, Status: 200, Summary: "Rotate the signing keys of all nodes", Handler: a.rotateKeys,
 		},
 		{
 			Method: "POST", Path: "/api/v1/cluster/rotate-gossip-key", Name: "rotateGossipKey", Kind: api.KindWrite, Roles: api.Operators, Query: api.WriteQuery,
-			Response: wire.Change{}, Status: 200, Summary: "Begin to replace the key that gossip is encrypted with: add, use, remove", Handler: a.rotateGossipKey,
+			Response: wire.Change{}, Status: 200, Summary: "Start rotating the gossip encryption key", Handler: a.rotateGossipKey,
 		},
 		{
 			Method: "GET", Path: "/api/v1/cluster/freshness", Name: "getFreshness", Kind: api.KindRead, Roles: api.Watchers,
-			Response: wire.NodeStatus{}, Status: 200, Summary: "Tell whether this node may speak, and why not", Handler: a.getFreshness,
+			Response: wire.NodeStatus{}, Status: 200, Summary: "Get this node's lease status", Handler: a.getFreshness,
 		},
 		{
 			Method: "GET", Path: "/api/v1/cluster/status", Name: "getStatus", Kind: api.KindRead, Roles: api.Watchers,
-			Response: []wire.NodeStatus{}, Status: 200, Summary: "Ask every node how it is", Handler: a.getStatus,
+			Response: []wire.NodeStatus{}, Status: 200, Summary: "Get the status of every node", Handler: a.getStatus,
 		},
 		{
 			Method: "POST", Path: "/api/v1/cluster/open", Name: "openMinting", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQuery,
-			Response: wire.Change{}, Status: 200, Summary: "Mint again after a restore or a recovery, once later revocations were replayed", Handler: a.openMinting,
+			Response: wire.Change{}, Status: 200, Summary: "Resume minting after a restore or recovery; replay later revocations first", Handler: a.openMinting,
 		},
 		{
 			Method: "POST", Path: "/api/v1/cluster/finish-upgrade", Name: "finishUpgrade", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQuery,
-			Response: wire.Change{}, Status: 200, Summary: "Begin to write the newest format, once every node can read it", Handler: a.finishUpgrade, Before: a.allRead,
+			Response: wire.Change{}, Status: 200, Summary: "Finish an upgrade: switch to the newest format once every node can read it", Handler: a.finishUpgrade, Before: a.allRead,
 		},
 		{
 			Method: "POST", Path: "/api/v1/cluster/transfer-leadership", Name: "transferLeadership", Kind: api.KindWrite, Roles: api.Operators, Query: api.WriteQuery, Once: true,
-			Request: wire.TransferRequest{}, Optional: true, Response: wire.Transfer{}, Status: 200, Summary: "Have another voter lead", Handler: a.transferLeadership,
+			Request: wire.TransferRequest{}, Optional: true, Response: wire.Transfer{}, Status: 200, Summary: "Transfer leadership to another voter", Handler: a.transferLeadership,
 		},
 	}
 }
@@ -57,7 +57,7 @@ func (a *handlers) rotateGossipKey(c *api.Call) error { return a.change(c, a.Clu
 
 func (a *handlers) openMinting(c *api.Call) error { return a.change(c, a.Cluster.OpenMinting) }
 
-// change has the cluster do something that only has an index to tell.
+// change runs a cluster operation and responds with its index.
 func (a *handlers) change(c *api.Call, do func(ctx context.Context, by string) (uint64, error)) error {
 	ctx, cancel := operation()
 	defer cancel()
@@ -117,7 +117,7 @@ func (a *handlers) transferLeadership(c *api.Call) error {
 	if identity.CodeOf(err) == identity.CodeNoLeader {
 		// It may be this very transfer that made this node lose the lead.
 		return identity.Errorf(identity.CodeOutcomeUnknown, "leadership was lost while it was being handed over").
-			WithHint("GET /api/v1/cluster/members tells who leads").WithCause(err)
+			WithHint("GET /api/v1/cluster/members shows the current leader").WithCause(err)
 	}
 	if err != nil {
 		return err

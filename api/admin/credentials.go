@@ -17,7 +17,7 @@ func (a *handlers) credentialRoutes(path, owner string, kind credentialOwner) []
 	return []api.Route{
 		{
 			Method: "POST", Path: path + "/{id}/credentials", Name: "add" + owner + "Credential", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQuery,
-			Request: wire.CredentialRequest{}, Optional: true, Response: wire.NewCredential{}, Status: 201, Summary: "Make a secret, shown once", Handler: kind.add,
+			Request: wire.CredentialRequest{}, Optional: true, Response: wire.NewCredential{}, Status: 201, Summary: "Add a credential; a secret is shown once", Handler: kind.add,
 		},
 		{
 			Method: "GET", Path: path + "/{id}/credentials", Name: "list" + owner + "Credentials", Kind: api.KindRead, Roles: api.Readers,
@@ -25,7 +25,7 @@ func (a *handlers) credentialRoutes(path, owner string, kind credentialOwner) []
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}/credentials/{credential}", Name: "remove" + owner + "Credential", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.ReasonQuery,
-			Response: wire.Deleted{}, Status: 200, Summary: "Remove a credential and end what was minted with it", Handler: kind.remove, Stops: kind.stop,
+			Response: wire.Deleted{}, Status: 200, Summary: "Remove a credential and revoke the sessions that it started", Handler: kind.remove, Stops: kind.stop,
 		},
 	}
 }
@@ -138,7 +138,7 @@ func (o credentialOwner) add(c *api.Call) error {
 		return err
 	}
 	if !request.ExpiresAt.IsZero() && request.ExpiresAt <= c.Now() {
-		return api.InvalidField("/expires_at", "lies in the past")
+		return api.InvalidField("/expires_at", "is in the past")
 	}
 	credential, secret, err := requestedCredential(c, &request)
 	if err != nil {
@@ -186,8 +186,8 @@ func shown(secret string, stored []byte) string {
 
 // secretIsGone explains an answer without its secret: the request repeats an earlier one, and only hashes are kept.
 func secretIsGone(path string) string {
-	return "the secret was in the answer to the first request with this Idempotency-Key, and is not kept. " +
-		"If that answer is lost, end this one (DELETE " + path + ") and make another with a new key"
+	return "only the first response with this Idempotency-Key contained the secret, which is not stored. " +
+		"If you lost that response, delete this object (DELETE " + path + ") and create another with a new key"
 }
 
 // stop is the Stops function of a credential's removal.

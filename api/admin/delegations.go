@@ -19,11 +19,11 @@ var delegations = resource[*identity.Delegation]{
 
 func (a *handlers) delegationRoutes() []api.Route {
 	path := delegations.path
-	filters := append([]api.Param{{Name: "agent", Doc: "only those of this agent", Type: "string"}, {Name: "principal", Doc: "only those of this principal", Type: "string"}, activeParam}, api.Paging...)
+	filters := append([]api.Param{{Name: "agent", Doc: "filter by agent", Type: "string"}, {Name: "principal", Doc: "filter by principal", Type: "string"}, activeParam}, api.Paging...)
 	return []api.Route{
 		{
 			Method: "POST", Path: path, Name: "createDelegation", Kind: api.KindWrite, Roles: api.Lenders, Query: api.WriteQueryWith(api.QueryEnsure),
-			Request: wire.DelegationRequest{}, Response: wire.Delegation{}, Status: 201, Summary: "Lend a slice of a principal's authority to an agent; an admin's lifts a withdrawal of consent", Handler: a.createDelegation,
+			Request: wire.DelegationRequest{}, Response: wire.Delegation{}, Status: 201, Summary: "Delegate a principal's scopes to an agent; an admin's request also restores withdrawn consent", Handler: a.createDelegation,
 		},
 		{
 			Method: "GET", Path: path, Name: "listDelegations", Kind: api.KindRead, Roles: api.Readers, Query: filters,
@@ -35,11 +35,11 @@ func (a *handlers) delegationRoutes() []api.Route {
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}", Name: "withdrawDelegation", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQueryWith(api.QueryReason, api.QueryIfRevision), QuerySince: api.SinceIfRevision,
-			Response: wire.Deleted{}, Status: 200, Summary: "Withdraw consent: end the delegation and what rests on it", Handler: a.withdrawDelegation, Stops: a.stopDelegation,
+			Response: wire.Deleted{}, Status: 200, Summary: "Withdraw consent: revoke a delegation and its sessions", Handler: a.withdrawDelegation, Stops: a.stopDelegation,
 		},
 		{
 			Method: "GET", Path: "/api/v1/consent-withdrawals", Name: "listConsentWithdrawals", Kind: api.KindRead, Roles: api.Readers, Query: api.Paging,
-			Response: []wire.ConsentWithdrawal{}, Status: 200, Summary: "List what consent was withdrawn and not given again, also of principals who were deleted", Handler: a.listWithdrawals,
+			Response: []wire.ConsentWithdrawal{}, Status: 200, Summary: "List current consent withdrawals, including those of deleted principals", Handler: a.listWithdrawals,
 		},
 		{
 			Method: "POST", Path: "/api/v1/bulk", Name: "bulk", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryEnsure),
@@ -56,7 +56,7 @@ func showDelegation(d *identity.Delegation, now identity.Instant) wire.Delegatio
 	}
 }
 
-// mayLend wants that whoever lends in a principal's name may do so for the agent: a provisioner for all, a
+// mayLend checks that the caller may create delegations for the agent: a provisioner for all, a
 // runtime for those that its token lists.
 func mayLend(token *identity.APIToken, agent string) error {
 	if token.Has(identity.RoleProvisioner) || token.MayRun(agent) {
@@ -123,7 +123,7 @@ func (a *handlers) listWithdrawals(c *api.Call) error {
 	if cursor := c.QueryID("after"); cursor != "" {
 		var ok bool
 		if after.Agent, after.Principal, ok = identity.Handle(cursor).Consent(); !ok {
-			return api.InvalidParameter("after", "is %.64q; it must be the cursor of the page before", cursor)
+			return api.InvalidParameter("after", "is %.64q; it must be the cursor from the previous page", cursor)
 		}
 	}
 	show := func(w fsm.Withdrawal) wire.ConsentWithdrawal {
@@ -139,7 +139,7 @@ func (a *handlers) withdrawDelegation(c *api.Call) error {
 	}
 	if _, ok := c.View().Delegation(id); !ok {
 		return api.NotFound("delegation", id).
-			WithHint("to deny it all the same, POST /api/v1/revocations with its delegation_id")
+			WithHint("to revoke it anyway, POST /api/v1/revocations with its delegation_id")
 	}
 	return delegations.delete(c, func(id, reason string, ifRevision uint64) fsm.Body {
 		return fsm.WithdrawDelegation{ID: id, Reason: reason, IfRevision: ifRevision}
@@ -171,15 +171,15 @@ func (a *handlers) userRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "GET", Path: myDelegationsPath, Name: "listMyDelegations", Kind: api.KindRead, User: true, Query: append([]api.Param{activeParam}, api.Paging...),
-			Response: []wire.Delegation{}, Status: 200, Summary: "List what I have lent to agents, by an ID token", Handler: a.myDelegations,
+			Response: []wire.Delegation{}, Status: 200, Summary: "List my delegations (requires an ID token)", Handler: a.myDelegations,
 		},
 		{
 			Method: "POST", Path: myDelegationsPath, Name: "grantMyDelegation", Kind: api.KindWrite, User: true, Query: api.WriteQuery, Since: 2,
-			Request: wire.ConsentRequest{}, Response: wire.Delegation{}, Status: 201, Summary: "Lend to an agent, by an ID token; this also gives consent again that I have withdrawn", Handler: a.grantMine,
+			Request: wire.ConsentRequest{}, Response: wire.Delegation{}, Status: 201, Summary: "Delegate my scopes to an agent and restore withdrawn consent (requires an ID token)", Handler: a.grantMine,
 		},
 		{
 			Method: "DELETE", Path: myDelegationsPath + "/{id}", Name: "withdrawMyDelegation", Kind: api.KindWrite, Kept: true, User: true, Query: api.ReasonQuery,
-			Response: wire.Deleted{}, Status: 200, Summary: "Withdraw my consent, by an ID token: end the delegation and what rests on it", Handler: a.withdrawMine, Stops: a.stopMine,
+			Response: wire.Deleted{}, Status: 200, Summary: "Withdraw my delegation and revoke its sessions (requires an ID token)", Handler: a.withdrawMine, Stops: a.stopMine,
 		},
 	}
 }
@@ -191,7 +191,7 @@ func (a *handlers) myDelegations(c *api.Call) error {
 	return a.answerDelegations(c, "", c.Caller().User.Principal)
 }
 
-// grantMine has a user lend for themselves, which nobody but they and an admin may do once they have withdrawn consent.
+// grantMine creates a user's own delegation. After a withdrawal, only the user or an admin may restore consent.
 func (a *handlers) grantMine(c *api.Call) error {
 	var request wire.ConsentRequest
 	if err := c.Body(&request); err != nil {
@@ -267,7 +267,7 @@ func appendDelegation(dst []byte, d *wire.Delegation) []byte {
 	return append(dst, '}')
 }
 
-// appendScopes appends a list. Scopes have no space and need no escape, but for what Scopes.MarshalJSON escapes for HTML.
+// appendScopes appends a list. Scopes have no space and need no escape, except for what Scopes.MarshalJSON escapes for HTML.
 func appendScopes(dst []byte, scopes identity.Scopes) []byte {
 	if strings.ContainsAny(string(scopes), `<>&"\`) {
 		return append(dst, api.EncodeJSON(scopes)...)
@@ -317,4 +317,4 @@ func (d *createdDelegation) AppendJSON(dst []byte) []byte {
 	return appendDelegation(dst, (*wire.Delegation)(d))
 }
 
-var activeParam = api.Param{Name: "active", Doc: "true: only those that are neither withdrawn nor expired", Type: "boolean"}
+var activeParam = api.Param{Name: "active", Doc: "true: omit withdrawn and expired delegations", Type: "boolean"}

@@ -21,7 +21,7 @@ func (a *handlers) issuerRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "POST", Path: issuers.path, Name: "trustIssuer", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQuery,
-			Request: wire.TrustedIssuerRequest{}, Response: wire.TrustedIssuer{}, Status: 201, Summary: "Take an OpenID Connect issuer's word for who a user is", Handler: a.trustIssuer,
+			Request: wire.TrustedIssuerRequest{}, Response: wire.TrustedIssuer{}, Status: 201, Summary: "Trust an OpenID Connect issuer to identify users", Handler: a.trustIssuer,
 		},
 		{
 			Method: "GET", Path: issuers.path, Name: "listTrustedIssuers", Kind: api.KindRead, Roles: api.Readers, Query: api.Paging,
@@ -33,7 +33,7 @@ func (a *handlers) issuerRoutes() []api.Route {
 		},
 		{
 			Method: "DELETE", Path: issuers.path + "/{id}", Name: "distrustIssuer", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQueryWith(api.QueryIfRevision), QuerySince: api.SinceIfRevision,
-			Response: wire.Deleted{}, Status: 200, Summary: "Take an issuer's word no longer; what it has begun goes on", Handler: a.distrustIssuer,
+			Response: wire.Deleted{}, Status: 200, Summary: "Remove a trusted issuer; existing sessions and delegations remain", Handler: a.distrustIssuer,
 		},
 	}
 }
@@ -82,7 +82,7 @@ func (a *handlers) trustIssuer(c *api.Call) error {
 		return err
 	}
 	if issuer.Issuer == c.View().Settings().Issuer {
-		return api.InvalidField("/issuer", "is this cluster itself, whose tokens are no ID tokens")
+		return api.InvalidField("/issuer", "is this cluster, which issues no ID tokens")
 	}
 	return issuers.create(c, fsm.TrustIssuer{Issuer: issuer})
 }

@@ -21,7 +21,7 @@ func (a *handlers) joinTokenRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "POST", Path: joinTokens.path, Name: "createJoinToken", Kind: api.KindWrite, Roles: api.Operators, Query: api.WriteQuery,
-			Request: wire.JoinTokenRequest{}, Optional: true, Response: wire.JoinToken{}, Status: 201, Summary: "Make a token that lets one node join, once", Handler: a.createJoinToken,
+			Request: wire.JoinTokenRequest{}, Optional: true, Response: wire.JoinToken{}, Status: 201, Summary: "Create a single-use join token", Handler: a.createJoinToken,
 		},
 		{
 			Method: "GET", Path: joinTokens.path, Name: "listJoinTokens", Kind: api.KindRead, Roles: api.Watchers, Query: api.Paging,
@@ -56,7 +56,7 @@ func (a *handlers) createJoinToken(c *api.Call) error {
 	}
 	secret := c.NewSecret("")
 	hash := identity.HashSecret(secret)
-	// Spelled first: a secret that can't be told must not be stored.
+	// Encode the token first, so that a secret is stored only if it can be returned.
 	text, err := a.Cluster.JoinToken(secret)
 	if err != nil {
 		return err
@@ -80,12 +80,12 @@ func mayAddNodes(c *api.Call) (warning string, err error) {
 	case c.Caller().Token.Has(identity.RoleAdmin):
 		return "", nil
 	case !c.View().OperatorsAddNodes():
-		return "", identity.Errorf(identity.CodeForbidden, "API token %s lacks the role: only an admin may let a node in, as it signs tokens that every service trusts", c.Caller().Token.ID).
-			WithHint("have an admin make the join token, or allow it to operators: deputy cluster settings set --operators-add-nodes")
+		return "", identity.Errorf(identity.CodeForbidden, "API token %s lacks the role: only an admin may add a node, because a node signs tokens that every service trusts", c.Caller().Token.ID).
+			WithHint("ask an admin to create the join token, or to allow operators to do so: deputy cluster settings set --operators-add-nodes")
 	case c.View().Format() < 2:
-		return "operators can let nodes in, and so sign any token; after the upgrade an admin can end that: " + endOperatorsAddNodes, nil
+		return "operators can add nodes, and can therefore sign any token; after the upgrade an admin can disable this: " + endOperatorsAddNodes, nil
 	}
-	return "operators can let nodes in, and so sign any token; an admin can end that: " + endOperatorsAddNodes, nil
+	return "operators can add nodes, and can therefore sign any token; an admin can disable this: " + endOperatorsAddNodes, nil
 }
 
 const endOperatorsAddNodes = "deputy cluster settings set --operators-add-nodes=false"

@@ -16,21 +16,21 @@ func (a *handlers) memberRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "GET", Path: "/api/v1/cluster/members", Name: "listMembers", Kind: api.KindRead, Roles: api.Watchers,
-			Response: []wire.Member{}, Status: 200, Summary: "List the nodes, as this one sees them", Handler: a.listMembers,
+			Response: []wire.Member{}, Status: 200, Summary: "List the members as this node sees them", Handler: a.listMembers,
 		},
 		{
 			Method: "DELETE", Path: "/api/v1/cluster/members/{id}", Name: "removeMember", Kind: api.KindWrite, Roles: api.Operators, Slow: true,
-			Query: api.WriteQueryWith(api.QueryReason, api.Param{Name: "force", Doc: "true: also where too few live voters would remain", Type: "boolean"},
-				api.Param{Name: "compromised", Doc: "true: its keys may be in wrong hands, so revoke whatever it signed", Type: "boolean"}),
-			Response: wire.RemovedMember{}, Status: 200, Summary: "Remove a node for good", Handler: a.removeMember,
+			Query: api.WriteQueryWith(api.QueryReason, api.Param{Name: "force", Doc: "true: remove the node even if too few live voters would remain", Type: "boolean"},
+				api.Param{Name: "compromised", Doc: "true: the node's keys may have leaked, so revoke all tokens that it signed", Type: "boolean"}),
+			Response: wire.RemovedMember{}, Status: 200, Summary: "Remove a node permanently", Handler: a.removeMember,
 		},
 		{
 			Method: "POST", Path: "/api/v1/cluster/members/{id}/drain", Name: "drainMember", Kind: api.KindWrite, Roles: api.Operators, Query: api.WriteQuery,
-			Request: wire.DrainRequest{}, Optional: true, Response: wire.Drain{}, Status: 200, Summary: "Have a node mint nothing and lead no more, or end that", Handler: a.drainMember,
+			Request: wire.DrainRequest{}, Optional: true, Response: wire.Drain{}, Status: 200, Summary: "Start or stop draining a node; a drained node neither mints nor leads", Handler: a.drainMember,
 		},
 		{
 			Method: "POST", Path: "/api/v1/cluster/members/{id}/rotate-key", Name: "rotateKey", Kind: api.KindWrite, Roles: api.Operators, Query: api.WriteQuery,
-			Response: wire.Change{}, Status: 200, Summary: "Have a node make a new token key; the one before verifies until its last token ends", Handler: a.rotateKey,
+			Response: wire.Change{}, Status: 200, Summary: "Rotate a node's signing key; the old key verifies until its last token expires", Handler: a.rotateKey,
 		},
 	}
 }

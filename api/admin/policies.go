@@ -19,7 +19,7 @@ func (a *handlers) policyRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "POST", Path: policies.path, Name: "createPolicy", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQuery,
-			Request: wire.PolicyRequest{}, Response: wire.Policy{}, Status: 201, Summary: "Create a policy, which is in force at every node from the index of the answer on", Handler: a.createPolicy,
+			Request: wire.PolicyRequest{}, Response: wire.Policy{}, Status: 201, Summary: "Create a policy; every node applies it from the returned index on", Handler: a.createPolicy,
 		},
 		{
 			Method: "GET", Path: policies.path, Name: "listPolicies", Kind: api.KindRead, Roles: api.Readers, Query: api.Paging,
@@ -31,7 +31,7 @@ func (a *handlers) policyRoutes() []api.Route {
 		},
 		{
 			Method: "PUT", Path: policies.path + "/{id}", Name: "replacePolicy", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQueryWith(api.QueryIfRevision),
-			Request: wire.PolicyRequest{}, Response: wire.Policy{}, Status: 200, Summary: "Replace text, description and mode of a policy", Handler: policies.with(a.replacePolicy),
+			Request: wire.PolicyRequest{}, Response: wire.Policy{}, Status: 200, Summary: "Replace a policy's text, description and mode", Handler: policies.with(a.replacePolicy),
 		},
 		{
 			Method: "DELETE", Path: policies.path + "/{id}", Name: "deletePolicy", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQueryWith(api.QueryIfRevision),
@@ -39,15 +39,15 @@ func (a *handlers) policyRoutes() []api.Route {
 		},
 		{
 			Method: "POST", Path: policies.path + "/{id}/mode", Name: "setPolicyMode", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQueryWith(api.QueryIfRevision),
-			Request: wire.PolicyModeRequest{}, Response: wire.Policy{}, Status: 200, Summary: "Enforce a policy, only count what it would deny, or turn it off", Handler: policies.with(a.setPolicyMode),
+			Request: wire.PolicyModeRequest{}, Response: wire.Policy{}, Status: 200, Summary: "Set a policy's mode to enforce, monitor or off", Handler: policies.with(a.setPolicyMode),
 		},
 		{
 			Method: "GET", Path: policies.path + "/{id}/hits", Name: "getPolicyHits", Kind: api.KindRead, Roles: api.Readers,
-			Response: wire.PolicyHits{}, Status: 200, Summary: "What a policy has denied, or in mode monitor would have, by agent and scope", Handler: a.policyHits,
+			Response: wire.PolicyHits{}, Status: 200, Summary: "Get a policy's denied and monitored requests by agent and scope", Handler: a.policyHits,
 		},
 		{
 			Method: "GET", Path: "/api/v1/policy-hits", Name: "listPolicyHits", Kind: api.KindRead, Roles: api.Readers,
-			Response: wire.PolicyHitsList{}, Status: 200, Summary: "What each policy has denied, or would have", Handler: a.listPolicyHits,
+			Response: wire.PolicyHitsList{}, Status: 200, Summary: "List the denied and monitored requests of each policy", Handler: a.listPolicyHits,
 		},
 	}
 }

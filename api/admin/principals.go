@@ -31,19 +31,19 @@ func (a *handlers) principalRoutes() []api.Route {
 		},
 		{
 			Method: "PATCH", Path: path + "/{id}", Name: "patchPrincipal", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryReason, api.QueryIfRevision), QuerySince: api.SinceIfRevision, Media: api.MediaMergePatch,
-			Request: wire.PrincipalUpdate{}, Response: wire.Principal{}, Status: 200, Summary: "Change some of a principal (RFC 7396)", Handler: principals.with(a.patchPrincipal), Stops: a.stopPatched,
+			Request: wire.PrincipalUpdate{}, Response: wire.Principal{}, Status: 200, Summary: "Update a principal (RFC 7396)", Handler: principals.with(a.patchPrincipal), Stops: a.stopPatched,
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}", Name: "deletePrincipal", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryReason, api.QueryIfRevision), QuerySince: api.SinceIfRevision,
-			Response: wire.Deleted{}, Status: 200, Summary: "Delete a principal, their delegations and what rests on them", Handler: a.deletePrincipal, Stops: a.stopPrincipal,
+			Response: wire.Deleted{}, Status: 200, Summary: "Delete a principal with their delegations and sessions", Handler: a.deletePrincipal, Stops: a.stopPrincipal,
 		},
 		{
 			Method: "POST", Path: path + "/{id}/revoke", Name: "revokePrincipal", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQueryWith(api.QueryDryRun),
-			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "End everything that rests on the principal", Handler: kill.handle, Stops: kill.stop,
+			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "Revoke all sessions and delegations of a principal (kill switch)", Handler: kill.handle, Stops: kill.stop,
 		},
 		{
 			Method: "GET", Path: path + "/{id}/delegations", Name: "listPrincipalDelegations", Kind: api.KindRead, Roles: api.Readers, Query: append([]api.Param{activeParam}, api.Paging...),
-			Response: []wire.Delegation{}, Status: 200, Summary: "List what the principal has lent", Handler: principals.with(a.principalDelegations),
+			Response: []wire.Delegation{}, Status: 200, Summary: "List a principal's delegations", Handler: principals.with(a.principalDelegations),
 		},
 	}
 }

@@ -23,7 +23,7 @@ func (a *handlers) revocationRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "POST", Path: revocations.path, Name: "revoke", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQuery,
-			Request: wire.RevocationRequest{}, Response: wire.Revocation{}, Status: 200, Summary: "Stop a session, a delegation, an agent or a principal; operators also by handles", Handler: a.revoke, Stops: a.stopRequest,
+			Request: wire.RevocationRequest{}, Response: wire.Revocation{}, Status: 200, Summary: "Revoke a session, delegation, agent or principal; operators can also revoke handles", Handler: a.revoke, Stops: a.stopRequest,
 		},
 		{
 			Method: "GET", Path: revocations.path, Name: "listRevocations", Kind: api.KindRead, Roles: api.Watchers, Query: api.Paging,

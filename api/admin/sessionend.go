@@ -30,8 +30,8 @@ func (a *handlers) revokeSession(c *api.Call) error {
 
 func endFilters() []api.Param {
 	return api.WriteQueryWith(
-		api.Param{Name: "agent", Doc: "the agent whose sessions end, those of sub-agents that run under it as well", Type: "string"},
-		api.Param{Name: "principal", Doc: "the principal whose sessions end; exactly one of agent and principal is needed", Type: "string"}, api.QueryDryRun, api.QueryReason)
+		api.Param{Name: "agent", Doc: "end the sessions of this agent and its sub-agents", Type: "string"},
+		api.Param{Name: "principal", Doc: "end the sessions of this principal; send either agent or principal", Type: "string"}, api.QueryDryRun, api.QueryReason)
 }
 
 // sessionsEnd names the owner of the sessions to end. By design that is one handle: the generation of the agent or the principal,
@@ -49,7 +49,7 @@ func readSessionsEnd(c *api.Call) (e sessionsEnd, err error) {
 	}
 	e.agent, e.principal = c.QueryID("agent"), c.QueryID("principal")
 	if (e.agent == "") == (e.principal == "") {
-		return e, identity.Errorf(identity.CodeInvalid, "exactly one of agent and principal must be named: their sessions are ended").
+		return e, identity.Errorf(identity.CodeInvalid, "the request must name exactly one of agent and principal").
 			WithHint("DELETE /api/v1/sessions?agent=NAME, or ?principal=ID; DELETE /api/v1/sessions/ID ends one session")
 	}
 	if e.reason, err = readReason(c); err != nil {
@@ -59,7 +59,7 @@ func readSessionsEnd(c *api.Call) (e sessionsEnd, err error) {
 	return e, err
 }
 
-// stopSessions is the Stops function of the end of all sessions. Whom this node does not know it leaves to the leader.
+// stopSessions is the Stops function of the end of all sessions. It leaves an unknown agent or principal to the leader.
 func (a *handlers) stopSessions(c *api.Call) (*api.Stop, error) {
 	e, err := readSessionsEnd(c)
 	if err != nil || e.dryRun {
@@ -118,7 +118,7 @@ func (a *handlers) endSessions(c *api.Call) error {
 	return c.AnswerStop(answer, answer.Handles)
 }
 
-// countSessions tells how many sessions would end.
+// countSessions reports how many sessions would end.
 func (a *handlers) countSessions(c *api.Call, e *sessionsEnd, answer *wire.SessionsEnded) error {
 	q := api.SessionQuery{Agent: e.agent, Principal: e.principal, Spellings: c.Spellings(e.principal), Active: true}
 	err := a.AskSessions(c, func() {
@@ -150,7 +150,7 @@ func (a *handlers) stopSession(c *api.Call) (*api.Stop, error) {
 	return &api.Stop{Handles: handles, Keep: fsm.Revoke{Handles: handles, Reason: reason}, Answer: &wire.Revocation{Handles: handles}}, nil
 }
 
-// mayEndSession wants that the caller may end the session: a runtime only those of the agents that its API token lists. The
+// mayEndSession checks that the caller may end the session: a runtime only those of the agents that its API token lists. The
 // node that is asked looks before it has any other deny the session, and the leader again, for nodes of a version that don't.
 func (a *handlers) mayEndSession(c *api.Call, id string) error {
 	if api.RequireRole(c.Caller().Token, api.Stoppers) == nil || c.Caller().Token.MayRun(identity.AnyAgent) {
@@ -167,8 +167,8 @@ func (a *handlers) mayEndSession(c *api.Call, id string) error {
 }
 
 func foreignSession(c *api.Call) error {
-	return identity.Errorf(identity.CodeForbidden, "the session is of an agent that API token %s does not run", c.Caller().Token.ID).
-		WithHint("an operator may end any session; an admin makes tokens for more agents: deputy api-token create --role runtime --agent NAME")
+	return identity.Errorf(identity.CodeForbidden, "the session belongs to an agent that API token %s does not run", c.Caller().Token.ID).
+		WithHint("an operator may end any session; an admin can create tokens for more agents: deputy api-token create --role runtime --agent NAME")
 }
 
 // revokeGlobally answers nothing but that it is done.

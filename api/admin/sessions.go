@@ -18,19 +18,19 @@ func (a *handlers) sessionRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "POST", Path: api.GlobalRevocationPath, Name: "revokeGlobally", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQuery, Request: wire.GlobalRevocation{}, Status: 204,
-			Summary: "End all sessions of a user, who stays and keeps what they have lent (Global Token Revocation); for identity providers, too", Handler: a.revokeGlobally, Stops: a.stopSessions,
+			Summary: "End a user's sessions and keep their delegations (Global Token Revocation); identity providers may call this", Handler: a.revokeGlobally, Stops: a.stopSessions,
 		},
 		{
 			Method: "GET", Path: path, Name: "listSessions", Kind: api.KindRead, Roles: api.SessionReaders, Query: sessionFilters(),
-			Response: wire.SessionList{}, Status: 200, Summary: "List the sessions that have not ended, by id, as the nodes remember them", Handler: a.listSessions,
+			Response: wire.SessionList{}, Status: 200, Summary: "List the unexpired sessions that the nodes remember, by id", Handler: a.listSessions,
 		},
 		{
 			Method: "DELETE", Path: path, Name: "endSessions", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: endFilters(),
-			Response: wire.SessionsEnded{}, Status: 200, Summary: "End all sessions of an agent or of a principal, who may start new ones", Handler: a.endSessions, Stops: a.stopSessions,
+			Response: wire.SessionsEnded{}, Status: 200, Summary: "End all sessions of an agent or principal; new sessions can still start", Handler: a.endSessions, Stops: a.stopSessions,
 		},
 		{
 			Method: "GET", Path: path + "/{id}", Name: "getSession", Kind: api.KindRead, Roles: api.SessionReaders,
-			Response: wire.SessionState{}, Status: 200, Summary: "Tell what is known of a session, and whether it was revoked", Handler: a.getSession,
+			Response: wire.SessionState{}, Status: 200, Summary: "Get a session and its revocation status", Handler: a.getSession,
 		},
 		{
 			Method: "DELETE", Path: path + "/{id}", Name: "revokeSession", Kind: api.KindWrite, Kept: true, Roles: api.SessionEnders, Query: api.ReasonQuery,
@@ -41,9 +41,9 @@ func (a *handlers) sessionRoutes() []api.Route {
 
 func sessionFilters() []api.Param {
 	return append([]api.Param{
-		{Name: "agent", Doc: "only those with this agent in their chain", Type: "string"},
-		{Name: "principal", Doc: "only those on behalf of this principal", Type: "string"},
-		{Name: "active", Doc: "true: only those that are not revoked", Type: "boolean"},
+		{Name: "agent", Doc: "filter by an agent in the session's chain", Type: "string"},
+		{Name: "principal", Doc: "filter by principal", Type: "string"},
+		{Name: "active", Doc: "true: omit revoked sessions", Type: "boolean"},
 	}, api.Paging...)
 }
 
@@ -59,7 +59,7 @@ func (a *handlers) listSessions(c *api.Call) error {
 	}
 	if q.After != "" {
 		if _, err := identity.ParseID(identity.PrefixSession, q.After); err != nil {
-			return api.InvalidParameter("after", "is %.64q; it must be the cursor of the page before", q.After)
+			return api.InvalidParameter("after", "is %.64q; it must be the cursor from the previous page", q.After)
 		}
 	}
 	if err := maySeeSessions(c, q.Agent); err != nil {
@@ -84,7 +84,7 @@ func (a *handlers) listSessions(c *api.Call) error {
 			shown = append(shown, showSessionInfo(e, by))
 		}
 	}
-	// As wire.SessionList has it, but for the list, which is encoded once.
+	// As wire.SessionList has it, except for the list, which is encoded once.
 	var list struct {
 		Sessions json.RawMessage `json:"sessions"`
 		wire.SessionList
@@ -103,12 +103,12 @@ func (a *handlers) listSessions(c *api.Call) error {
 	return c.Answer(fasthttp.StatusOK, &list)
 }
 
-// maySeeSessions wants that the caller may know of the agent's sessions; of all, where none is named.
+// maySeeSessions checks that the caller may know of the agent's sessions; of all, where none is named.
 func maySeeSessions(c *api.Call, agent string) error {
 	if seesAllSessions(c) || c.Caller().Token.MayRun(agent) {
 		return nil
 	}
-	return identity.Errorf(identity.CodeForbidden, "API token %s may know of the sessions of the agents that it runs, and of no others", c.Caller().Token.ID).
+	return identity.Errorf(identity.CodeForbidden, "API token %s may read only the sessions of the agents that it runs", c.Caller().Token.ID).
 		WithHint("name one of its agents: ?agent=NAME")
 }
 
@@ -192,7 +192,7 @@ func (a *handlers) getSession(c *api.Call) error {
 			state.Revocation = c.Revocation(state.RevokedBy)
 		}
 	}
-	// A node that can't vouch for its state must not say that a session is still good.
+	// A node without a valid lease must not report a session as active.
 	if err := a.RequireLease(c); err != nil && !state.Revoked {
 		return err
 	}

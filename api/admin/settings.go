@@ -16,11 +16,11 @@ func (a *handlers) settingsRoutes() []api.Route {
 	return []api.Route{
 		{
 			Method: "GET", Path: "/api/v1/settings", Name: "getSettings", Kind: api.KindRead, Roles: api.Readers,
-			Response: wire.Settings{}, Status: 200, Summary: "What holds for the whole cluster", Handler: a.getSettings,
+			Response: wire.Settings{}, Status: 200, Summary: "Get the cluster's settings", Handler: a.getSettings,
 		},
 		{
 			Method: "PATCH", Path: "/api/v1/settings", Name: "patchSettings", Kind: api.KindWrite, Roles: api.Admins, Query: api.WriteQueryWith(api.QueryIfRevision), QuerySince: api.SinceIfRevision, Media: api.MediaMergePatch,
-			Request: wire.SettingsUpdate{}, Response: wire.Settings{}, Status: 200, Summary: "Change some of the settings (RFC 7396)", Handler: a.patchSettings,
+			Request: wire.SettingsUpdate{}, Response: wire.Settings{}, Status: 200, Summary: "Update the cluster's settings (RFC 7396)", Handler: a.patchSettings,
 		},
 	}
 }

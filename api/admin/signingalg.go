@@ -10,7 +10,7 @@ import (
 )
 
 // queryForce confirms a change of signing_alg: see mayResign.
-var queryForce = api.Param{Name: "force", Doc: "true: also where agents are listed that then have to request tokens for one application at a time, as signing_alg differs", Type: "boolean"}
+var queryForce = api.Param{Name: "force", Doc: "true: apply the change even if different values of signing_alg force agents to request one token per application", Type: "boolean"}
 
 // signingAlgOf returns what an application stores of the algorithm that was requested: nothing for the default.
 func signingAlgOf(requested, otherwise identity.SigningAlg) identity.SigningAlg {
@@ -55,7 +55,7 @@ func mayResign(c *api.Call, next *identity.Application) error {
 	if broken > len(named) {
 		more = fmt.Sprintf(" and %d more", broken-len(named))
 	}
-	return identity.Errorf(identity.CodeConflict, "agents that use one token for %s and for applications with another signing_alg could get none: %s%s", next.Name, strings.Join(named, ", "), more).
+	return identity.Errorf(identity.CodeConflict, "agents that use one token for %s and for applications with another signing_alg could no longer get it: %s%s", next.Name, strings.Join(named, ", "), more).
 		WithHint("have them request one token for each application (audience or resource), and repeat this with force=true (--force)")
 }
 

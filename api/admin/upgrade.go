@@ -28,7 +28,7 @@ func (a *handlers) finishUpgrade(c *api.Call) error {
 	answer := wire.Change{Index: result.Index}
 	for _, id := range c.View().AmbiguousSubjects(api.MaxWarnings) {
 		answer.Warnings = append(answer.Warnings, fmt.Sprintf(
-			"%q is the id of an agent and of a principal, so that services can't tell their tokens apart by sub; delete or rename one of them", id))
+			"%q is the id of an agent and of a principal, so services can't distinguish their tokens by sub; delete or rename one of them", id))
 	}
 	return c.Answer(fasthttp.StatusOK, answer)
 }
@@ -54,5 +54,5 @@ func (a *handlers) allRead(c *api.Call) error {
 		return nil
 	}
 	return identity.Errorf(identity.CodeUpgradeUnderWay, "every node must read format %d, and %s", fsm.LatestFormat, strings.Join(why, "; ")).
-		WithHint("upgrade these nodes, start those that are down, and remove what is gone for good: deputy cluster remove NODE")
+		WithHint("upgrade these nodes, start those that are down, and remove those that are permanently lost: deputy cluster remove NODE")
 }

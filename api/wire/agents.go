@@ -13,8 +13,8 @@ type Profile struct {
 // AgentRequest makes or replaces an agent.
 type AgentRequest struct {
 	Profile            Profile           `json:"profile"`
-	DefaultScopes      identity.Scopes   `json:"default_scopes,omitempty" doc:"the most the agent may ever be granted"`
-	MaxSessionDuration int64             `json:"max_session_duration_seconds,omitempty" doc:"60 to 86400; 3600 where absent"`
+	DefaultScopes      identity.Scopes   `json:"default_scopes,omitempty" doc:"the widest set of scopes that the agent can be granted"`
+	MaxSessionDuration int64             `json:"max_session_duration_seconds,omitempty" doc:"60 to 86400; default: 3600"`
 	Applications       []string          `json:"applications,omitzero" doc:"ids of applications that the agent may call; absent: those that own one of its default scopes; empty: none"`
 	Groups             []string          `json:"groups,omitempty"`
 	Labels             map[string]string `json:"labels,omitempty"`
@@ -34,12 +34,12 @@ type Agent struct {
 	Labels             map[string]string `json:"labels"`
 	Status             identity.Status   `json:"status"`
 	Credentials        []Credential      `json:"credentials"`
-	Handle             identity.Handle   `json:"handle" doc:"the agent at its current generation"`
+	Handle             identity.Handle   `json:"handle" doc:"revocation handle of the agent's current generation"`
 	CreatedAt          identity.Instant  `json:"created_at"`
 	UpdatedAt          identity.Instant  `json:"updated_at"`
 	Revision           uint64            `json:"revision" doc:"log index of the last change"`
 	// Credential is only there in the answer to a create that asked for one.
-	Credential *NewCredential `json:"credential,omitempty" doc:"only in the answer to POST /api/v1/agents?credentials=secret"`
+	Credential *NewCredential `json:"credential,omitempty" doc:"only in the response to POST /api/v1/agents?credentials=secret"`
 }
 
 // AgentStatus is the answer of a lifecycle operation or of a kill.
@@ -52,20 +52,20 @@ type AgentStatus struct {
 
 // KillRequest is the body of the kill switch.
 type KillRequest struct {
-	Reason     string `json:"reason,omitempty" doc:"kept with the revocation, shown to auditors"`
-	KeepActive bool   `json:"keep_active,omitempty" doc:"end what runs, but let new sessions start"`
-	Wait       string `json:"wait,omitempty" zero:"invalid" doc:"committed or fenced; or as the query parameter"`
+	Reason     string `json:"reason,omitempty" doc:"stored with the revocation, shown to auditors"`
+	KeepActive bool   `json:"keep_active,omitempty" doc:"true: end running sessions, but allow new ones"`
+	Wait       string `json:"wait,omitempty" zero:"invalid" doc:"committed or fenced; same as the query parameter"`
 }
 
 // Kill is the answer of the kill switch, of an agent or a principal.
 type Kill struct {
 	ID                string            `json:"id"`
-	Status            identity.Status   `json:"status" doc:"after the kill; with dry_run: as it stands"`
+	Status            identity.Status   `json:"status" doc:"status after the kill; with dry_run: the current status"`
 	Handles           []identity.Handle `json:"handles" doc:"handles that were, or with dry_run would be, revoked"`
 	ActiveDelegations int               `json:"active_delegations" doc:"delegations that were active before"`
-	Agents            int               `json:"agents" doc:"agents that the stop touches: the agent itself, or those that had an active delegation of the principal; sub-agents that run under them are known from tokens alone and are not counted"`
-	Principals        int               `json:"principals" doc:"principals that had lent to the agent, or the principal itself"`
-	Truncated         bool              `json:"truncated,omitempty" doc:"there are more than were counted"`
+	Agents            int               `json:"agents" doc:"number of affected agents: the agent itself, or those with an active delegation from the principal; sub-agents exist only in tokens and are not counted"`
+	Principals        int               `json:"principals" doc:"number of affected principals: those who delegated to the agent, or the principal itself"`
+	Truncated         bool              `json:"truncated,omitempty" doc:"true: the counts are lower bounds"`
 	Known             bool              `json:"known"`
 	Index             uint64            `json:"index,omitempty" doc:"log index of the kill; absent with dry_run, and while it is not committed"`
 	DryRun            bool              `json:"dry_run,omitempty" doc:"nothing was changed"`
@@ -79,8 +79,8 @@ type Access struct {
 	Status       identity.Status `json:"status"`
 	Scopes       []ScopeAccess   `json:"scopes"`
 	Applications []string        `json:"applications" doc:"assigned applications"`
-	Policies     []AccessPolicy  `json:"policies" doc:"those that may forbid the agent something, by id; POST /api/v1/policies/simulate says whether they do"`
-	Truncated    bool            `json:"truncated,omitempty" doc:"more delegations exist than were looked at"`
+	Policies     []AccessPolicy  `json:"policies" doc:"policies that can apply to the agent, sorted by id; test them with POST /api/v1/policies/simulate"`
+	Truncated    bool            `json:"truncated,omitempty" doc:"true: the response does not cover all delegations"`
 }
 
 // AccessPolicy is a policy that speaks of agents such as this one.
@@ -88,14 +88,14 @@ type AccessPolicy struct {
 	PolicyID    string              `json:"policy_id"`
 	Description string              `json:"description"`
 	Mode        identity.PolicyMode `json:"mode"`
-	Actions     []string            `json:"actions" doc:"what it may forbid: CreateSession, CallTool, Delegate"`
+	Actions     []string            `json:"actions" doc:"actions that the policy can forbid: CreateSession, CallTool, Delegate"`
 }
 
 // ScopeAccess is one scope that the agent has a claim to.
 type ScopeAccess struct {
 	Scope       string        `json:"scope"`
 	Usable      bool          `json:"usable" doc:"a session with this scope could start now"`
-	Because     string        `json:"because,omitempty" doc:"what stands in the way, where it is not usable"`
+	Because     string        `json:"because,omitempty" doc:"why the scope is not usable"`
 	Application string        `json:"application,omitempty" doc:"the application that owns the scope"`
 	From        []ScopeSource `json:"from"`
 }

@@ -9,11 +9,11 @@ type ApplicationRequest struct {
 	Audience     string                `json:"audience" doc:"absolute URI, unique; aud of the tokens meant for it"`
 	Scopes       identity.Scopes       `json:"scopes,omitempty" doc:"scopes that belong to it, and to no other application"`
 	Tags         []string              `json:"tags,omitempty" doc:"such as production-write"`
-	Verification identity.Verification `json:"verification,omitempty" doc:"how it checks tokens; online where absent"`
+	Verification identity.Verification `json:"verification,omitempty" doc:"how it checks tokens; default: online"`
 
-	HashedHandles bool `json:"hashed_handles,omitempty" since:"2" doc:"true: it may follow revocations by hashes only, without the names of the agents and people that were stopped"`
+	HashedHandles bool `json:"hashed_handles,omitempty" since:"2" doc:"true: the revocation stream sends this application hashes instead of the names of agents and principals"`
 
-	SigningAlg identity.SigningAlg `json:"signing_alg,omitempty" since:"2" doc:"EdDSA or ES256: how its tokens are signed; absent: the cluster's default, or as it is"`
+	SigningAlg identity.SigningAlg `json:"signing_alg,omitempty" since:"2" doc:"algorithm that signs its tokens, EdDSA or ES256; absent: the cluster's default on creation, unchanged on update"`
 }
 
 // Application is a downstream system that agents call.
@@ -29,10 +29,10 @@ type Application struct {
 	CreatedAt    identity.Instant      `json:"created_at"`
 	UpdatedAt    identity.Instant      `json:"updated_at"`
 	Revision     uint64                `json:"revision" doc:"log index of the last change"`
-	Credential   *NewCredential        `json:"credential,omitempty" doc:"only in the answer to POST /api/v1/applications?credentials=secret"`
+	Credential   *NewCredential        `json:"credential,omitempty" doc:"only in the response to POST /api/v1/applications?credentials=secret"`
 
-	HashedHandles bool `json:"hashed_handles,omitempty" doc:"true: it may follow revocations by hashes only"`
+	HashedHandles bool `json:"hashed_handles,omitempty" doc:"true: the revocation stream sends this application only hashed names"`
 
-	SigningAlg     identity.SigningAlg `json:"signing_alg,omitempty" doc:"EdDSA or ES256: how its tokens are signed; absent in answers of the first release: EdDSA"`
-	SigningAlgFrom identity.Instant    `json:"signing_alg_from,omitempty" doc:"when signing_alg takes effect, where that is later than the change: verifiers may keep older keys for an hour"`
+	SigningAlg     identity.SigningAlg `json:"signing_alg,omitempty" doc:"EdDSA or ES256: how its tokens are signed; absent in responses of the first release: EdDSA"`
+	SigningAlgFrom identity.Instant    `json:"signing_alg_from,omitempty" doc:"when signing_alg takes effect, if later than the change; verifiers may cache older keys for an hour"`
 }

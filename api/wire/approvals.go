@@ -10,56 +10,56 @@ const MaxApprovalWait = 30
 
 // ApprovalRequest asks for a human's answer ahead of a session, or to one tool call.
 type ApprovalRequest struct {
-	Kind    identity.ApprovalKind `json:"kind,omitempty" doc:"session where absent"`
+	Kind    identity.ApprovalKind `json:"kind,omitempty" doc:"default: session"`
 	AgentID string                `json:"agent_id"`
 
-	PrincipalUserID string          `json:"principal_user_id,omitempty" zero:"invalid" doc:"on whose behalf the session is; absent: an autonomous run"`
-	ParentSessionID string          `json:"parent_session_id,omitempty" doc:"of a sub-agent's session: the session that it is a hop from"`
-	RequestedScopes identity.Scopes `json:"requested_scopes,omitempty" doc:"as the session will ask for them; the answer lists those that it would have"`
-	Audience        []string        `json:"audience,omitempty" doc:"as the session will ask for it"`
-	TriggerReason   string          `json:"trigger_reason,omitempty" doc:"of a session: as it will have it"`
-	MaxDuration     int64           `json:"max_duration_seconds,omitempty" doc:"as the session will ask for it"`
+	PrincipalUserID string          `json:"principal_user_id,omitempty" zero:"invalid" doc:"the principal that the session acts for; absent: an autonomous run"`
+	ParentSessionID string          `json:"parent_session_id,omitempty" doc:"for a sub-agent: the parent session"`
+	RequestedScopes identity.Scopes `json:"requested_scopes,omitempty" doc:"scopes that the session will request; the response lists the scopes that it would get"`
+	Audience        []string        `json:"audience,omitempty" doc:"audience that the session will request"`
+	TriggerReason   string          `json:"trigger_reason,omitempty" doc:"for a session: its trigger reason"`
+	MaxDuration     int64           `json:"max_duration_seconds,omitempty" doc:"audience that the session will request"`
 
-	SessionID     string `json:"session_id,omitempty" doc:"of a tool call: the session that makes it"`
-	Application   string `json:"application,omitempty" doc:"of a tool call: name or audience of the application that is called"`
+	SessionID     string `json:"session_id,omitempty" doc:"for a tool call: the session that makes it"`
+	Application   string `json:"application,omitempty" doc:"for a tool call: name or audience of the application that is called"`
 	Tool          string `json:"tool,omitempty"`
-	ArgumentsHash string `json:"arguments_hash,omitempty" doc:"of a tool call: SHA-256 of its arguments in hexadecimal"`
-	Arguments     string `json:"arguments,omitempty" since:"2" doc:"of a tool call: the text that arguments_hash is of, up to 4096 bytes, shown to whoever decides; without it they see the hash alone"`
+	ArgumentsHash string `json:"arguments_hash,omitempty" doc:"for a tool call: SHA-256 of its arguments in hexadecimal"`
+	Arguments     string `json:"arguments,omitempty" since:"2" doc:"for a tool call: the arguments that arguments_hash covers, up to 4096 bytes; absent: the approver sees only the hash"`
 
-	PolicyID         string `json:"policy_id,omitempty" doc:"the policy that asks for it"`
-	ExpiresInSeconds int64  `json:"expires_in_seconds,omitempty" doc:"60 to 86400, 3600 where absent: until when it may be decided, and used"`
+	PolicyID         string `json:"policy_id,omitempty" doc:"the policy that requires the approval"`
+	ExpiresInSeconds int64  `json:"expires_in_seconds,omitempty" doc:"time limit for deciding and using the approval, 60 to 86400; default: 3600"`
 }
 
 // Approval is what a human is asked, and what came of it.
 type Approval struct {
 	ID      string                  `json:"id"`
 	Kind    identity.ApprovalKind   `json:"kind"`
-	Status  identity.ApprovalStatus `json:"status" doc:"pending, approved, denied, consumed, or expired where it has ended undecided or unused"`
+	Status  identity.ApprovalStatus `json:"status" doc:"pending, approved, denied, consumed, or expired if it was not decided or used in time"`
 	AgentID string                  `json:"agent_id"`
 
 	PrincipalUserID string          `json:"principal_user_id,omitempty" doc:"absent: an autonomous run"`
 	ParentSessionID string          `json:"parent_session_id,omitempty"`
-	RequestedScopes identity.Scopes `json:"requested_scopes" doc:"that the session would have; asked for before the cluster's format 2, empty stands for the agent's default scopes"`
-	Audience        []string        `json:"audience" doc:"of the session's token; asked for before format 2, empty stands for the applications that own a granted scope"`
+	RequestedScopes identity.Scopes `json:"requested_scopes" doc:"scopes that the session would get; in approvals from before format 2, empty means the agent's default scopes"`
+	Audience        []string        `json:"audience" doc:"audience of the session's token; in approvals from before format 2, empty means the applications that own a granted scope"`
 	TriggerReason   string          `json:"trigger_reason,omitempty"`
-	MaxDuration     int64           `json:"max_duration_seconds,omitempty" doc:"the most that the session may last; absent, before format 2: as long as the agent's sessions may"`
+	MaxDuration     int64           `json:"max_duration_seconds,omitempty" doc:"maximum duration of the session; in approvals from before format 2, absent means the agent's maximum"`
 
-	SessionID     string `json:"session_id,omitempty" doc:"of a tool call"`
+	SessionID     string `json:"session_id,omitempty" doc:"for a tool call: the calling session"`
 	Application   string `json:"application,omitempty"`
 	Tool          string `json:"tool,omitempty"`
 	ArgumentsHash string `json:"arguments_hash,omitempty"`
-	Arguments     string `json:"arguments,omitempty" doc:"the text that arguments_hash is of; absent where the caller sent the hash alone"`
+	Arguments     string `json:"arguments,omitempty" doc:"the arguments that arguments_hash covers; absent if the caller sent only the hash"`
 
-	PolicyID    string           `json:"policy_id,omitempty" doc:"the policy that asks for it; absent: the caller asked of its own accord"`
-	RequestedBy []string         `json:"requested_by" doc:"who asked, the first one first; none of them may approve it"`
-	Binding     string           `json:"binding" doc:"hash of all that it is good for"`
+	PolicyID    string           `json:"policy_id,omitempty" doc:"the policy that requires the approval; absent: the caller requested it voluntarily"`
+	RequestedBy []string         `json:"requested_by" doc:"the requesters, oldest first; none of them may approve it"`
+	Binding     string           `json:"binding" doc:"hash of the request that the approval covers"`
 	CreatedAt   identity.Instant `json:"created_at"`
 	ExpiresAt   identity.Instant `json:"expires_at"`
 	DecidedBy   string           `json:"decided_by,omitempty"`
 	DecidedAt   identity.Instant `json:"decided_at,omitempty"`
-	Note        string           `json:"note,omitempty" doc:"of who decided"`
+	Note        string           `json:"note,omitempty" doc:"the approver's note"`
 	UsedBy      string           `json:"used_by,omitempty"`
-	UsedFor     string           `json:"used_for,omitempty" doc:"the session that it was used up by, or the request"`
+	UsedFor     string           `json:"used_for,omitempty" doc:"the session or request that consumed the approval"`
 	UsedAt      identity.Instant `json:"used_at,omitempty"`
 	Revision    uint64           `json:"revision" doc:"log index of the last change"`
 }
@@ -84,13 +84,13 @@ func ShowApproval(a *identity.Approval, now identity.Instant) Approval {
 
 // ApprovalDecision is the body of POST /api/v1/approvals/{id}/approve and /deny.
 type ApprovalDecision struct {
-	Note string `json:"note,omitempty" doc:"kept with the decision, shown to whoever asked"`
+	Note string `json:"note,omitempty" doc:"stored with the decision and shown to the requester"`
 }
 
 // ApprovalUse is the body of POST /api/v1/approvals/{id}/consume.
 type ApprovalUse struct {
-	Binding string `json:"binding" doc:"hash of what it is used for"`
-	UsedFor string `json:"used_for,omitempty" doc:"the session or request that it goes to"`
+	Binding string `json:"binding" doc:"hash of the request that uses the approval"`
+	UsedFor string `json:"used_for,omitempty" doc:"the session or request that consumes the approval"`
 }
 
 // Types of ApprovalEvent.
@@ -110,10 +110,10 @@ type BackchannelRequest struct {
 	Scope           string `json:"scope,omitempty" doc:"separated by spaces; absent: the agent's default scopes"`
 	Audience        string `json:"audience,omitempty" doc:"application id or audience URI"`
 	Resource        string `json:"resource,omitempty" doc:"audience URI (RFC 8707)"`
-	LoginHint       string `json:"login_hint,omitempty" doc:"the principal on whose behalf the session will be; absent: an autonomous run"`
-	BindingMessage  string `json:"binding_message,omitempty" doc:"what set the agent off, shown to whoever decides; the session's trigger reason"`
+	LoginHint       string `json:"login_hint,omitempty" doc:"the principal that the session will act for; absent: an autonomous run"`
+	BindingMessage  string `json:"binding_message,omitempty" doc:"the session's trigger reason, shown to the approver"`
 	MaxDuration     int64  `json:"max_duration_seconds,omitempty"`
-	RequestedExpiry int64  `json:"requested_expiry,omitempty" doc:"seconds until the answer is of no use any more; held to between 60 and 86400"`
+	RequestedExpiry int64  `json:"requested_expiry,omitempty" doc:"seconds until the request expires; clamped to the range 60 to 86400"`
 	ClientFields
 }
 
@@ -121,5 +121,5 @@ type BackchannelRequest struct {
 type Backchannel struct {
 	AuthRequestID string `json:"auth_req_id" doc:"the approval's id"`
 	ExpiresIn     int64  `json:"expires_in" doc:"seconds"`
-	Interval      int64  `json:"interval" doc:"seconds to leave between two polls"`
+	Interval      int64  `json:"interval" doc:"seconds to wait between polls"`
 }

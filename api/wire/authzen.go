@@ -18,22 +18,22 @@ const (
 
 // AccessSubject is who wants to do something.
 type AccessSubject struct {
-	Type       string          `json:"type" doc:"session or token: id is a session's token; agent: id is an agent, which stands for the session that it would get; identity: id is sub of a token whose client_id is context.agent, as MCP gateways ask (COAZ)"`
+	Type       string          `json:"type" doc:"session or token: id is a session's token; agent: id names an agent, evaluated with the session that it would get; identity: id is the sub of a token whose client_id is context.agent, as sent by MCP gateways (COAZ)"`
 	ID         string          `json:"id"`
-	Properties json.RawMessage `json:"properties,omitempty" doc:"of an agent: principal, the user it acts for; absent: nobody"`
+	Properties json.RawMessage `json:"properties,omitempty" doc:"for an agent: principal, the user it acts for; absent: an autonomous run"`
 }
 
 // AccessAction is what they want to do.
 type AccessAction struct {
-	Name       string          `json:"name" doc:"CallTool, or session to ask for a session at an application; at an application any other name is the tool that is called; of an identity: the MCP method"`
-	Properties json.RawMessage `json:"properties,omitempty" doc:"not looked at"`
+	Name       string          `json:"name" doc:"CallTool, or session to ask for a session at an application; at an application any other name is the tool that is called; for an identity: the MCP method"`
+	Properties json.RawMessage `json:"properties,omitempty" doc:"ignored"`
 }
 
 // AccessResource is what they want to do it to.
 type AccessResource struct {
-	Type       string          `json:"type" doc:"tool: id is the tool's name; application: id is its id or audience URI; of an identity also mcp_server, the same as application, resource, prompt and task"`
+	Type       string          `json:"type" doc:"tool: id is the tool's name; application: id is its id or audience URI; for an identity also mcp_server, the same as application, resource, prompt and task"`
 	ID         string          `json:"id"`
-	Properties json.RawMessage `json:"properties,omitempty" doc:"application of a tool, where it is not the caller; required_scope; arguments_hash, SHA-256 in hexadecimal; arguments, the text that it is of, for whoever approves the call"`
+	Properties json.RawMessage `json:"properties,omitempty" doc:"application: the tool's application, if it is not the caller; required_scope; arguments_hash: SHA-256 in hexadecimal; arguments: the hashed text, shown to the approver"`
 }
 
 // AccessEvaluation asks whether something may be done (AuthZEN Authorization API 1.0).
@@ -41,7 +41,7 @@ type AccessEvaluation struct {
 	Subject  AccessSubject   `json:"subject"`
 	Action   AccessAction    `json:"action"`
 	Resource AccessResource  `json:"resource"`
-	Context  json.RawMessage `json:"context,omitempty" doc:"source_ip: the agent's address, as the caller sees it; absent: none is known; approval: {id}, which is used up where it makes the difference; other members are not looked at"`
+	Context  json.RawMessage `json:"context,omitempty" doc:"source_ip: the agent's address as the caller sees it, if known; approval: {id}, consumed only if it changes the decision; other members are ignored"`
 }
 
 // AccessEvaluationItem is one of several evaluations; what it leaves out is taken from the whole request.
@@ -67,22 +67,22 @@ type AccessDecision struct {
 
 // AccessDecisions is the answer to several evaluations, in their order, or to one.
 type AccessDecisions struct {
-	Decision    *bool            `json:"decision,omitempty" doc:"where the request had no evaluations"`
+	Decision    *bool            `json:"decision,omitempty" doc:"present if the request had no evaluations"`
 	Context     *DecisionContext `json:"context,omitempty"`
-	Evaluations []AccessDecision `json:"evaluations,omitempty" doc:"may be fewer than asked for, where the semantic says so"`
+	Evaluations []AccessDecision `json:"evaluations,omitempty" doc:"can be fewer than requested, depending on evaluations_semantic"`
 }
 
 // DecisionContext says why.
 type DecisionContext struct {
-	EvaluationID     string            `json:"evaluation_id,omitempty" doc:"beside access_request: names this evaluation; the request id"`
+	EvaluationID     string            `json:"evaluation_id,omitempty" doc:"the request id of this evaluation; present with access_request"`
 	Code             identity.Code     `json:"code,omitempty" doc:"the rule that refuses"`
 	PolicyID         string            `json:"policy_id,omitempty" doc:"the policy that refuses, or agrees with the refusal"`
-	ReasonUser       map[string]string `json:"reason_user,omitempty" doc:"by status of HTTP"`
-	ReasonAdmin      map[string]string `json:"reason_admin,omitempty" doc:"by status of HTTP"`
+	ReasonUser       map[string]string `json:"reason_user,omitempty" doc:"messages by HTTP status"`
+	ReasonAdmin      map[string]string `json:"reason_admin,omitempty" doc:"messages by HTTP status"`
 	ApprovalRequired bool              `json:"approval_required,omitempty" doc:"a human's approval would lift the refusal"`
-	AccessRequest    *AccessRequest    `json:"access_request,omitempty" doc:"what a human is asked about this very call; still it is denied"`
-	Approval         *DecisionApproval `json:"approval,omitempty" doc:"the approval that was used up for this call"`
-	Monitored        []string          `json:"monitored,omitempty" doc:"policies that would have denied it, were they enforced"`
+	AccessRequest    *AccessRequest    `json:"access_request,omitempty" doc:"the approval requested for this call; the call is still denied"`
+	Approval         *DecisionApproval `json:"approval,omitempty" doc:"the approval that was consumed for this call"`
+	Monitored        []string          `json:"monitored,omitempty" doc:"policies that would have denied it if they were enforced"`
 	Error            *DecisionError    `json:"error,omitempty" doc:"why this evaluation could not be made"`
 }
 
@@ -90,16 +90,16 @@ type DecisionContext struct {
 // profile. Nothing has to be submitted any more.
 type AccessRequest struct {
 	Reason    string           `json:"reason" doc:"approval-required"`
-	Template  string           `json:"template,omitempty" doc:"the policy that wants an approval"`
+	Template  string           `json:"template,omitempty" doc:"the policy that requires an approval"`
 	ExpiresAt identity.Instant `json:"expires_at"`
 	Task      AccessTask       `json:"task"`
 }
 
 // AccessTask is where the answer is to be had.
 type AccessTask struct {
-	ID             string                  `json:"id" doc:"of the approval; send it as context.approval.id once it is approved"`
-	Status         identity.ApprovalStatus `json:"status" doc:"pending, or approved where the approval is there and was not named"`
-	StatusEndpoint string                  `json:"status_endpoint" doc:"answers the approval; ?wait_seconds= waits for the decision"`
+	ID             string                  `json:"id" doc:"the approval's id; send it as context.approval.id once it is approved"`
+	Status         identity.ApprovalStatus `json:"status" doc:"pending, or approved if an approval exists but the request did not name it"`
+	StatusEndpoint string                  `json:"status_endpoint" doc:"URL of the approval; ?wait_seconds= waits for the decision"`
 	ExpiresAt      identity.Instant        `json:"expires_at"`
 }
 

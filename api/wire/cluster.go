@@ -5,7 +5,7 @@ import "github.com/deputy-id/deputy/identity"
 // Member is a node of the cluster.
 type Member struct {
 	ID             string           `json:"id"`
-	State          string           `json:"state" doc:"alive or unreachable, as the answering node sees it"`
+	State          string           `json:"state" doc:"alive or unreachable, as the responding node sees it"`
 	Leader         bool             `json:"leader"`
 	Suffrage       string           `json:"suffrage" doc:"voter, nonvoter, or none while it is joining"`
 	ClusterAddress string           `json:"cluster_address"`
@@ -15,8 +15,8 @@ type Member struct {
 	JoinedAt       identity.Instant `json:"joined_at"`
 	JoinTokenID    string           `json:"join_token_id,omitempty"`
 	JoinedFrom     string           `json:"joined_from,omitempty"`
-	InvitedBy      string           `json:"invited_by,omitempty" doc:"id of the API token that made its join token"`
-	AppliedIndex   uint64           `json:"applied_index,omitempty" doc:"last log index the node said it applied"`
+	InvitedBy      string           `json:"invited_by,omitempty" doc:"id of the API token that created its join token"`
+	AppliedIndex   uint64           `json:"applied_index,omitempty" doc:"last log index that the node reported as applied"`
 }
 
 // States of a member.
@@ -27,7 +27,7 @@ const (
 
 // JoinTokenRequest asks for a token that lets one node join, once.
 type JoinTokenRequest struct {
-	Duration int64 `json:"duration_seconds,omitempty" doc:"60 to 86400; 900 where absent"`
+	Duration int64 `json:"duration_seconds,omitempty" doc:"60 to 86400; default: 900"`
 }
 
 // JoinToken lets one node join, once.
@@ -35,15 +35,15 @@ type JoinToken struct {
 	ID        string           `json:"id"`
 	Token     string           `json:"token,omitempty" doc:"shown once; left out when an Idempotency-Key is replayed"`
 	ExpiresAt identity.Instant `json:"expires_at"`
-	Hint      string           `json:"hint,omitempty" doc:"where there is no token: why, and what to do"`
-	Warning   string           `json:"warning,omitempty" doc:"what an admin should change, where an operator has made it"`
+	Hint      string           `json:"hint,omitempty" doc:"if there is no token: why, and what to do"`
+	Warning   string           `json:"warning,omitempty" doc:"advice for an admin, if an operator created the token"`
 }
 
 // JoinTokenInfo is what is known of a join token. An expired one is listed for another day.
 type JoinTokenInfo struct {
 	ID        string           `json:"id"`
 	State     string           `json:"state" doc:"open, used or expired; a node can join only while it is open"`
-	CreatedBy string           `json:"created_by,omitempty" doc:"id of the API token that made it"`
+	CreatedBy string           `json:"created_by,omitempty" doc:"id of the API token that created it"`
 	CreatedAt identity.Instant `json:"created_at"`
 	ExpiresAt identity.Instant `json:"expires_at"`
 	UsedAt    identity.Instant `json:"used_at,omitempty"`
@@ -59,18 +59,18 @@ type RemovedMember struct {
 
 // TransferRequest names the node that is to lead.
 type TransferRequest struct {
-	To string `json:"to,omitempty" zero:"invalid" doc:"a voter's id; absent: the voter that is furthest along"`
+	To string `json:"to,omitempty" zero:"invalid" doc:"a voter's id; default: the most up-to-date voter"`
 }
 
 // Transfer is the answer to a transfer of leadership.
 type Transfer struct {
 	From string `json:"from"`
-	To   string `json:"to,omitempty" doc:"as asked for"`
+	To   string `json:"to,omitempty" doc:"the requested target"`
 }
 
 // APITokenRequest makes an API token.
 type APITokenRequest struct {
-	Name      string           `json:"name" doc:"tells tokens apart in lists"`
+	Name      string           `json:"name" doc:"identifies the token in lists"`
 	Roles     []identity.Role  `json:"roles"`
 	Agents    []string         `json:"agents,omitempty" doc:"for role runtime: the agents it may run, or *"`
 	ExpiresAt identity.Instant `json:"expires_at,omitempty" doc:"absent: never"`
@@ -83,71 +83,71 @@ type APIToken struct {
 	Roles     []identity.Role  `json:"roles"`
 	Agents    []string         `json:"agents,omitempty"`
 	CreatedAt identity.Instant `json:"created_at"`
-	CreatedBy string           `json:"created_by,omitempty" doc:"id of the API token that made it, or of the node for the first one; absent where it is older than format 2"`
+	CreatedBy string           `json:"created_by,omitempty" doc:"id of the API token that created it, or of the node for the first one; absent if it is older than format 2"`
 	ExpiresAt identity.Instant `json:"expires_at,omitempty" doc:"absent: never"`
-	Token     string           `json:"token,omitempty" doc:"shown once, in the answer to the create"`
-	Hint      string           `json:"hint,omitempty" doc:"where the answer to a create has no token: why, and what to do"`
+	Token     string           `json:"token,omitempty" doc:"shown once, in the response to the create"`
+	Hint      string           `json:"hint,omitempty" doc:"if the response to a create has no token: why, and what to do"`
 }
 
 // DrainRequest says whether a node is to drain.
 type DrainRequest struct {
-	Draining *bool `json:"draining,omitempty" doc:"true where absent; false ends it"`
+	Draining *bool `json:"draining,omitempty" doc:"false stops draining; default: true"`
 }
 
 // Drain is the answer to a drain.
 type Drain struct {
 	ID       string `json:"id"`
-	Draining bool   `json:"draining" doc:"mints nothing and does not want to lead"`
+	Draining bool   `json:"draining" doc:"true: the node does not mint and avoids leadership"`
 	Index    uint64 `json:"index" doc:"log index of the change"`
 }
 
 // Change is the answer to a change that has nothing else to tell.
 type Change struct {
 	Index    uint64   `json:"index" doc:"log index of the change"`
-	Warnings []string `json:"warnings,omitempty" doc:"what an upgrade has found in the data that needs attention"`
+	Warnings []string `json:"warnings,omitempty" doc:"problems that the upgrade found in the data"`
 }
 
 // NodeStatus is how a node is.
 type NodeStatus struct {
 	ID                      string  `json:"id"`
-	Fresh                   bool    `json:"fresh" doc:"it may mint and introspect"`
-	Reason                  string  `json:"reason,omitempty" doc:"why not, in a few words: no leader, behind by 12, removed, clock, …"`
-	Detail                  string  `json:"detail,omitempty" doc:"the same at length"`
+	Fresh                   bool    `json:"fresh" doc:"true: the node may mint and introspect"`
+	Reason                  string  `json:"reason,omitempty" doc:"why the node is not fresh, such as no leader, behind by 12, removed or clock"`
+	Detail                  string  `json:"detail,omitempty" doc:"the reason in detail"`
 	AgeMilliseconds         float64 `json:"age_milliseconds" doc:"age of the state that its lease proves"`
-	RemainingMilliseconds   float64 `json:"remaining_milliseconds" doc:"how long it may speak without renewing its lease"`
+	RemainingMilliseconds   float64 `json:"remaining_milliseconds" doc:"time until the node's lease expires"`
 	AppliedIndex            uint64  `json:"applied_index"`
 	Behind                  uint64  `json:"behind" doc:"committed entries that it has not applied"`
 	Leader                  bool    `json:"leader"`
 	Draining                bool    `json:"draining"`
 	PendingRevocations      int64   `json:"pending_revocations" doc:"revocations that it keeps until there is a majority"`
-	ClockOffsetMilliseconds float64 `json:"clock_offset_milliseconds" doc:"of its clock against the replicated time"`
+	ClockOffsetMilliseconds float64 `json:"clock_offset_milliseconds" doc:"offset of the node's clock from the replicated time"`
 	DiskFreeBytes           uint64  `json:"disk_free_bytes"`
-	KeyID                   string  `json:"key_id,omitempty" doc:"of the key that it signs with"`
-	ES256KeyID              string  `json:"es256_key_id,omitempty" doc:"of the key that it signs with for applications with ES256; absent while it has none in use"`
-	MintingClosed           string  `json:"minting_closed,omitempty" doc:"why the whole cluster mints nothing"`
-	Version                 string  `json:"version,omitempty" doc:"of its binary; absent: older than format 2"`
-	Format                  int64   `json:"format,omitempty" doc:"of stored data, which the cluster writes"`
-	NewestFormat            int64   `json:"newest_format,omitempty" doc:"that its version can read; it reads all before, too"`
-	Error                   string  `json:"error,omitempty" doc:"why it could not be asked; then nothing else is known"`
+	KeyID                   string  `json:"key_id,omitempty" doc:"id of the node's signing key"`
+	ES256KeyID              string  `json:"es256_key_id,omitempty" doc:"id of the node's ES256 signing key; absent if none is in use"`
+	MintingClosed           string  `json:"minting_closed,omitempty" doc:"why minting is closed in the whole cluster"`
+	Version                 string  `json:"version,omitempty" doc:"version of the node's binary; absent: older than format 2"`
+	Format                  int64   `json:"format,omitempty" doc:"the data format that the cluster writes"`
+	NewestFormat            int64   `json:"newest_format,omitempty" doc:"the newest format that the node can read; it also reads all older ones"`
+	Error                   string  `json:"error,omitempty" doc:"why the node could not be queried; its other status fields are then unknown"`
 }
 
 // SettingsUpdate is what PATCH may change of the settings. The issuer is in every token and stays.
 type SettingsUpdate struct {
-	ExternalURLs           []string `json:"external_urls,omitempty" doc:"further URLs under which the cluster is reached"`
-	OfflineTokenTTLSeconds int64    `json:"offline_token_ttl_seconds,omitempty" doc:"longest token for an application that verifies offline"`
-	LeaseMilliseconds      int64    `json:"lease_milliseconds,omitempty" doc:"500 to 60000: how long a node may speak after it proved to be fresh"`
-	KeyRotationSeconds     int64    `json:"key_rotation_seconds,omitempty" zero:"valid" doc:"3600 to 31536000, or 0: how often each node makes a new token key"`
-	OperatorsAddNodes      bool     `json:"operators_add_nodes,omitempty" since:"2" doc:"role operator may make join tokens, and so do as much as an admin"`
-	ProtectPolicies        bool     `json:"protect_policies,omitempty" since:"2" doc:"refuse changes by provisioners after which an enforced policy would forbid less; false: make them, and warn"`
+	ExternalURLs           []string `json:"external_urls,omitempty" doc:"additional URLs of the cluster"`
+	OfflineTokenTTLSeconds int64    `json:"offline_token_ttl_seconds,omitempty" doc:"maximum token lifetime for applications that verify offline"`
+	LeaseMilliseconds      int64    `json:"lease_milliseconds,omitempty" doc:"duration of a node's lease, 500 to 60000"`
+	KeyRotationSeconds     int64    `json:"key_rotation_seconds,omitempty" zero:"valid" doc:"3600 to 31536000, or 0: how often each node rotates its signing key"`
+	OperatorsAddNodes      bool     `json:"operators_add_nodes,omitempty" since:"2" doc:"true: operators may create join tokens, which makes them as powerful as admins"`
+	ProtectPolicies        bool     `json:"protect_policies,omitempty" since:"2" doc:"true: refuse a provisioner's change that weakens an enforced policy; false: apply it and warn"`
 
-	DefaultSigningAlg identity.SigningAlg `json:"default_signing_alg,omitempty" since:"2" doc:"EdDSA or ES256: how tokens of new applications are signed, where these don't say"`
+	DefaultSigningAlg identity.SigningAlg `json:"default_signing_alg,omitempty" since:"2" doc:"default signing algorithm for new applications, EdDSA or ES256"`
 }
 
 // Restored is the answer to a restore.
 type Restored struct {
 	BackupID      string           `json:"backup_id" doc:"SHA-256 of the backup, hexadecimal"`
-	ClusterID     string           `json:"cluster_id" doc:"of the cluster that was backed up"`
-	Index         uint64           `json:"index" doc:"log index up to which the backup goes: later revocations are to be replayed"`
+	ClusterID     string           `json:"cluster_id" doc:"id of the cluster that was backed up"`
+	Index         uint64           `json:"index" doc:"last log index in the backup; replay all later revocations"`
 	TakenAt       identity.Instant `json:"taken_at" doc:"the time that the backed-up state had reached"`
 	Agents        int64            `json:"agents"`
 	Principals    int64            `json:"principals"`

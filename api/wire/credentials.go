@@ -10,24 +10,24 @@ import (
 type Credential struct {
 	ID        string                  `json:"id"`
 	Kind      identity.CredentialKind `json:"kind"`
-	JWKS      json.RawMessage         `json:"jwks,omitempty" doc:"of private_key_jwt: the public keys"`
-	JWKSURI   string                  `json:"jwks_uri,omitempty" doc:"of private_key_jwt: where the public keys are"`
+	JWKS      json.RawMessage         `json:"jwks,omitempty" doc:"for private_key_jwt: the public keys"`
+	JWKSURI   string                  `json:"jwks_uri,omitempty" doc:"for private_key_jwt: where the public keys are"`
 	CreatedAt identity.Instant        `json:"created_at"`
-	CreatedBy string                  `json:"created_by,omitempty" doc:"id of the API token that filed it; absent where it is older than format 2"`
+	CreatedBy string                  `json:"created_by,omitempty" doc:"id of the API token that added it; absent if it is older than format 2"`
 	ExpiresAt identity.Instant        `json:"expires_at,omitempty" doc:"absent: never"`
 
-	Issuer  string `json:"issuer,omitempty" doc:"of workload_token: iss of the platform's tokens"`
-	Subject string `json:"subject,omitempty" doc:"of workload_token: sub of the platform's tokens"`
+	Issuer  string `json:"issuer,omitempty" doc:"for workload_token: iss of the platform's tokens"`
+	Subject string `json:"subject,omitempty" doc:"for workload_token: sub of the platform's tokens"`
 }
 
 // CredentialRequest asks for one more credential of an agent or an application: a secret, unless there are keys or a
 // workload.
 type CredentialRequest struct {
 	JWKS      json.RawMessage  `json:"jwks,omitempty" doc:"public keys for private_key_jwt (RFC 7517): one JWK or a set; Ed25519, P-256 or RSA"`
-	JWKSURI   string           `json:"jwks_uri,omitempty" zero:"invalid" doc:"where the holder publishes its public keys, in place of jwks"`
+	JWKSURI   string           `json:"jwks_uri,omitempty" zero:"invalid" doc:"where the holder publishes its public keys, instead of jwks"`
 	ExpiresAt identity.Instant `json:"expires_at,omitempty" doc:"absent: never"`
 
-	Issuer  string `json:"issuer,omitempty" zero:"invalid" since:"2" doc:"iss of a platform's tokens, which prove the holder in place of a secret; jwks and jwks_uri are then the platform's, and may be absent where the issuer has a discovery document"`
+	Issuer  string `json:"issuer,omitempty" zero:"invalid" since:"2" doc:"iss of the platform's tokens, which replace a secret; jwks and jwks_uri then refer to the platform, and are optional if it has a discovery document"`
 	Subject string `json:"subject,omitempty" zero:"invalid" since:"2" doc:"sub of these tokens, such as system:serviceaccount:NAMESPACE:NAME, or a SPIFFE ID, which needs no issuer"`
 }
 
@@ -36,12 +36,12 @@ type NewCredential struct {
 	ID        string                  `json:"id"`
 	Kind      identity.CredentialKind `json:"kind"`
 	ClientID  string                  `json:"client_id" doc:"the agent's or application's id"`
-	Secret    string                  `json:"client_secret,omitempty" doc:"shown once; left out when an Idempotency-Key is replayed, and where there are keys"`
+	Secret    string                  `json:"client_secret,omitempty" doc:"shown once; left out when an Idempotency-Key is replayed, and if there are keys"`
 	JWKS      json.RawMessage         `json:"jwks,omitempty"`
 	JWKSURI   string                  `json:"jwks_uri,omitempty"`
 	CreatedAt identity.Instant        `json:"created_at"`
 	ExpiresAt identity.Instant        `json:"expires_at,omitempty" doc:"absent: never"`
 	Issuer    string                  `json:"issuer,omitempty"`
 	Subject   string                  `json:"subject,omitempty"`
-	Hint      string                  `json:"hint,omitempty" doc:"where a secret is missing: why, and what to do"`
+	Hint      string                  `json:"hint,omitempty" doc:"if a secret is missing: why, and what to do"`
 }

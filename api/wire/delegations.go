@@ -9,8 +9,8 @@ type DelegationRequest struct {
 	Scopes      identity.Scopes `json:"scopes"`
 	Duration    int64           `json:"duration_seconds" doc:"60 to 31536000"`
 	Reason      string          `json:"reason,omitempty"`
-	Origin      string          `json:"origin,omitempty" doc:"what caused it; the caller's id where absent"`
-	MaxHops     int64           `json:"max_hops,omitempty" doc:"agents in a chain that may rest on it, 1 or 2; 2 where absent"`
+	Origin      string          `json:"origin,omitempty" doc:"the cause of the delegation; default: the caller's id"`
+	MaxHops     int64           `json:"max_hops,omitempty" doc:"maximum number of agents in a chain that uses the delegation, 1 or 2; default: 2"`
 }
 
 // ConsentRequest lends a slice of the caller's own authority.
@@ -19,7 +19,7 @@ type ConsentRequest struct {
 	Scopes   identity.Scopes `json:"scopes"`
 	Duration int64           `json:"duration_seconds" doc:"60 to 31536000"`
 	Reason   string          `json:"reason,omitempty"`
-	MaxHops  int64           `json:"max_hops,omitempty" doc:"agents in a chain that may rest on it, 1 or 2; 2 where absent"`
+	MaxHops  int64           `json:"max_hops,omitempty" doc:"maximum number of agents in a chain that uses the delegation, 1 or 2; default: 2"`
 }
 
 // ConsentWithdrawal says that a principal's consent was withdrawn and not given again.
@@ -39,8 +39,8 @@ type Delegation struct {
 	Expired     bool                      `json:"expired" doc:"expires_at has passed"`
 	ExpiresAt   identity.Instant          `json:"expires_at"`
 	Reason      string                    `json:"reason,omitempty"`
-	Origin      string                    `json:"origin,omitempty" doc:"what caused it, as the caller put it"`
-	CreatedBy   string                    `json:"created_by,omitempty" doc:"id of the API token that made it; absent where it was made before the upgrade to format 2"`
+	Origin      string                    `json:"origin,omitempty" doc:"the cause of the delegation, as given by the caller"`
+	CreatedBy   string                    `json:"created_by,omitempty" doc:"id of the API token that created it; absent if it was created before the upgrade to format 2"`
 	MaxHops     int64                     `json:"max_hops"`
 	CreatedAt   identity.Instant          `json:"created_at"`
 	WithdrawnAt identity.Instant          `json:"withdrawn_at,omitempty"`
@@ -67,7 +67,7 @@ type BulkAnswer struct {
 type BulkOutcome struct {
 	Pointer string                `json:"pointer" doc:"JSON pointer of the item in the request, such as /agents/3"`
 	ID      string                `json:"id,omitempty"`
-	Status  int                   `json:"status" doc:"what the single request would have answered"`
+	Status  int                   `json:"status" doc:"the HTTP status that a single request would have returned"`
 	Code    identity.Code         `json:"code,omitempty" doc:"the error's code"`
 	Detail  string                `json:"detail,omitempty"`
 	Errors  []identity.FieldError `json:"errors,omitempty"`

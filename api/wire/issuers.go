@@ -9,14 +9,14 @@ import (
 // TrustedIssuerRequest has the cluster take an OpenID Connect issuer's word for who a user is.
 type TrustedIssuerRequest struct {
 	Issuer         string                  `json:"issuer" doc:"the iss claim of its ID tokens, byte for byte"`
-	ClientIDs      []string                `json:"client_ids" doc:"whose ID tokens are taken: one of these must be in aud"`
-	PrincipalClaim identity.PrincipalClaim `json:"principal_claim,omitempty" doc:"which claim is the principal's id: email, the default, if the issuer says that it is verified, or sub"`
-	EmailDomains   []string                `json:"email_domains,omitempty" zero:"invalid" doc:"the only domains whose addresses the issuer may vouch for; absent: any"`
-	MaxAgeSeconds  int64                   `json:"max_age_seconds,omitempty" doc:"how long after iat an ID token is taken, 60 to 86400; 3600 where absent"`
+	ClientIDs      []string                `json:"client_ids" doc:"accepted clients; an ID token's aud must contain one of them"`
+	PrincipalClaim identity.PrincipalClaim `json:"principal_claim,omitempty" doc:"the claim that holds the principal's id: email (the default; it must be verified) or sub"`
+	EmailDomains   []string                `json:"email_domains,omitempty" zero:"invalid" doc:"accepted email domains; absent: any"`
+	MaxAgeSeconds  int64                   `json:"max_age_seconds,omitempty" doc:"maximum age of an ID token since iat, 60 to 86400; default: 3600"`
 	JWKS           json.RawMessage         `json:"jwks,omitempty" doc:"its public keys (RFC 7517); absent: fetched"`
-	JWKSURI        string                  `json:"jwks_uri,omitempty" zero:"invalid" doc:"where its keys are; absent, like jwks: where its discovery document says"`
+	JWKSURI        string                  `json:"jwks_uri,omitempty" zero:"invalid" doc:"URL of its keys; if this and jwks are absent, the URL comes from its discovery document"`
 
-	IdentityGrants bool `json:"identity_grants,omitempty" since:"2" doc:"true: agents may act for its users by its identity assertion grants (ID-JAG), without a delegation of the user's own"`
+	IdentityGrants bool `json:"identity_grants,omitempty" since:"2" doc:"true: its identity assertion grants (ID-JAG) let agents act for its users without a delegation from the user"`
 }
 
 // TrustedIssuer is an issuer whose ID tokens prove who a user is.
@@ -31,6 +31,6 @@ type TrustedIssuer struct {
 	JWKSURI        string                  `json:"jwks_uri,omitempty"`
 	IdentityGrants bool                    `json:"identity_grants,omitempty"`
 	CreatedAt      identity.Instant        `json:"created_at"`
-	CreatedBy      string                  `json:"created_by,omitempty" doc:"id of the API token that trusts it; absent where it is older than format 2"`
+	CreatedBy      string                  `json:"created_by,omitempty" doc:"id of the API token that added it; absent if it is older than format 2"`
 	Revision       uint64                  `json:"revision"`
 }

@@ -4,7 +4,7 @@ package wire
 type OAuthError struct {
 	Error       string `json:"error"`
 	Description string `json:"error_description,omitempty"`
-	ApprovalID  string `json:"approval_id,omitempty" doc:"what a human is asked to approve, or has denied"`
+	ApprovalID  string `json:"approval_id,omitempty" doc:"id of the pending or denied approval"`
 }
 
 // TokenRequest is the form of POST /oauth2/token. The caller authenticates with client_secret_basic, with the fields
@@ -18,17 +18,17 @@ type TokenRequest struct {
 	MaxDuration   int64  `json:"max_duration_seconds,omitempty"`
 	ClientFields
 
-	ApprovalID    string `json:"approval_id,omitempty" doc:"a human's approval of exactly this request; where absent it is found by what it is for"`
-	AuthRequestID string `json:"auth_req_id,omitempty" doc:"of urn:openid:params:grant-type:ciba: what POST /oauth2/bc-authorize has answered"`
+	ApprovalID    string `json:"approval_id,omitempty" doc:"id of an approval for exactly this request; absent: a matching approval is looked up"`
+	AuthRequestID string `json:"auth_req_id,omitempty" doc:"for urn:openid:params:grant-type:ciba: the id from POST /oauth2/bc-authorize"`
 
-	Assertion string `json:"assertion,omitempty" doc:"of urn:ietf:params:oauth:grant-type:jwt-bearer: an identity assertion grant (ID-JAG) of a trusted issuer"`
+	Assertion string `json:"assertion,omitempty" doc:"for urn:ietf:params:oauth:grant-type:jwt-bearer: an identity assertion grant (ID-JAG) of a trusted issuer"`
 
-	SubjectToken       string `json:"subject_token,omitempty" doc:"of an exchange: a user's ID token of a trusted issuer, a delegation's id, or the token of a parent session"`
+	SubjectToken       string `json:"subject_token,omitempty" doc:"for an exchange: a user's ID token of a trusted issuer, a delegation's id, or the token of a parent session"`
 	SubjectTokenType   string `json:"subject_token_type,omitempty" doc:"urn:ietf:params:oauth:token-type: id_token, access_token or jwt; urn:deputy:params:oauth:token-type:delegation"`
-	ActorToken         string `json:"actor_token,omitempty" doc:"a token of the client's own; it acts in any case"`
+	ActorToken         string `json:"actor_token,omitempty" doc:"one of the client's own tokens; the client is the actor even without it"`
 	ActorTokenType     string `json:"actor_token_type,omitempty" doc:"urn:ietf:params:oauth:token-type: access_token or jwt"`
 	RequestedTokenType string `json:"requested_token_type,omitempty" doc:"urn:ietf:params:oauth:token-type: access_token, the default, or jwt"`
-	Nonce              string `json:"nonce,omitempty" doc:"of an ID token: what its nonce must be; absent: not looked at"`
+	Nonce              string `json:"nonce,omitempty" doc:"the required nonce of an ID token; absent: not checked"`
 }
 
 // ClientFields are those by which a client may authenticate in a form.
@@ -47,27 +47,27 @@ type GlobalRevocation struct {
 // SubjectID names a user in one of three formats.
 type SubjectID struct {
 	Format  string `json:"format" doc:"email, iss_sub or opaque"`
-	Email   string `json:"email,omitempty" doc:"of email"`
-	Issuer  string `json:"iss,omitempty" doc:"of iss_sub: a trusted issuer that names principals by sub"`
-	Subject string `json:"sub,omitempty" doc:"of iss_sub"`
-	ID      string `json:"id,omitempty" doc:"of opaque: the principal's id"`
+	Email   string `json:"email,omitempty" doc:"for the format email"`
+	Issuer  string `json:"iss,omitempty" doc:"for iss_sub: a trusted issuer that names principals by sub"`
+	Subject string `json:"sub,omitempty" doc:"for the format iss_sub"`
+	ID      string `json:"id,omitempty" doc:"for opaque: the principal's id"`
 }
 
 // Token is the answer of POST /oauth2/token.
 type Token struct {
 	AccessToken string `json:"access_token"`
-	TokenType   string `json:"token_type" doc:"Bearer, or DPoP where the token is bound to a key"`
+	TokenType   string `json:"token_type" doc:"Bearer, or DPoP if the token is bound to a key"`
 	ExpiresIn   int64  `json:"expires_in" doc:"seconds"`
 	Scope       string `json:"scope" doc:"granted scopes, separated by spaces"`
 	SessionID   string `json:"session_id"`
 
-	IssuedTokenType string `json:"issued_token_type,omitempty" doc:"of an exchange: urn:ietf:params:oauth:token-type:access_token"`
+	IssuedTokenType string `json:"issued_token_type,omitempty" doc:"for an exchange: urn:ietf:params:oauth:token-type:access_token"`
 }
 
 // IntrospectionForm is the form of POST /oauth2/introspect.
 type IntrospectionForm struct {
 	TokenForm
-	Tool string `json:"tool,omitempty" doc:"the tool that the token was shown for; it is kept in the audit trail"`
+	Tool string `json:"tool,omitempty" doc:"the tool that received the token; recorded in the audit trail"`
 }
 
 // TokenForm is the form of POST /oauth2/revoke, and a part of that of POST /oauth2/introspect.
@@ -108,7 +108,7 @@ const MaxIntrospectionBatch = 100
 // IntrospectionBatch is the body of POST /oauth2/introspect/batch.
 type IntrospectionBatch struct {
 	Tokens []string `json:"tokens" doc:"1 to 100"`
-	Tool   string   `json:"tool,omitempty" doc:"the tool that the tokens were shown for; it is kept in the audit trail"`
+	Tool   string   `json:"tool,omitempty" doc:"the tool that received the tokens; recorded in the audit trail"`
 }
 
 // IntrospectionResults are the answers, in the order of the tokens.
@@ -125,7 +125,7 @@ type Actor struct {
 // Metadata is the authorization server's metadata (RFC 8414).
 type Metadata struct {
 	Issuer                           string   `json:"issuer"`
-	AuthorizationEndpoint            string   `json:"authorization_endpoint" doc:"people can't sign in there yet"`
+	AuthorizationEndpoint            string   `json:"authorization_endpoint" doc:"does not support interactive sign-in yet"`
 	TokenEndpoint                    string   `json:"token_endpoint"`
 	JWKSURI                          string   `json:"jwks_uri"`
 	IntrospectionEndpoint            string   `json:"introspection_endpoint"`
@@ -145,13 +145,13 @@ type Metadata struct {
 
 	GlobalRevocationEndpoint string `json:"global_token_revocation_endpoint"`
 
-	GrantProfiles []string `json:"authorization_grant_profiles_supported" doc:"what the grant jwt-bearer takes: ID-JAG"`
+	GrantProfiles []string `json:"authorization_grant_profiles_supported" doc:"profiles that the jwt-bearer grant accepts: ID-JAG"`
 
 	DPoPAlgorithms []string `json:"dpop_signing_alg_values_supported" doc:"RFC 9449 section 5.1"`
 
-	CodeChallengeMethods           []string `json:"code_challenge_methods_supported" doc:"RFC 7636; plain is never taken"`
+	CodeChallengeMethods           []string `json:"code_challenge_methods_supported" doc:"RFC 7636; plain is never accepted"`
 	SubjectTypes                   []string `json:"subject_types_supported" doc:"public: sub is the same for every application"`
-	IDTokenAlgorithms              []string `json:"id_token_signing_alg_values_supported" doc:"what access tokens are signed by; there are no ID tokens"`
+	IDTokenAlgorithms              []string `json:"id_token_signing_alg_values_supported" doc:"algorithms that sign access tokens; Deputy issues no ID tokens"`
 	IntrospectionSigningAlgorithms []string `json:"introspection_signing_alg_values_supported" doc:"RFC 9701 section 7"`
 }
 
@@ -165,7 +165,7 @@ type JWK struct {
 	KeyType   string `json:"kty"`
 	Curve     string `json:"crv"`
 	X         string `json:"x"`
-	Y         string `json:"y,omitempty" doc:"of a P-256 key"`
+	Y         string `json:"y,omitempty" doc:"only for P-256 keys"`
 	KeyID     string `json:"kid"`
 	Algorithm string `json:"alg,omitempty"`
 	Use       string `json:"use,omitempty"`

@@ -5,25 +5,25 @@ import "github.com/deputy-id/deputy/identity"
 // PolicyHits are what a policy has denied, or would have, at all nodes since each of them was started.
 type PolicyHits struct {
 	PolicyID  string      `json:"policy_id"`
-	Denied    uint64      `json:"denied" doc:"requests that it has denied, or that a rule of the model has and the policy agrees with"`
-	Monitored uint64      `json:"monitored" doc:"requests that it would have denied, were it enforced"`
-	Agents    []AgentHits `json:"agents" doc:"those with the most hits first"`
-	Others    Hits        `json:"others" doc:"of agents that are not listed, as each node lists only so many"`
-	Complete  bool        `json:"complete" doc:"every node has answered"`
-	Nodes     []HitsNode  `json:"nodes" doc:"who was asked"`
+	Denied    uint64      `json:"denied" doc:"requests that the policy denied, alone or together with a built-in rule"`
+	Monitored uint64      `json:"monitored" doc:"requests that it would have denied if it were enforced"`
+	Agents    []AgentHits `json:"agents" doc:"sorted by hits, highest first"`
+	Others    Hits        `json:"others" doc:"hits of unlisted agents; each node tracks a limited number"`
+	Complete  bool        `json:"complete" doc:"every node responded"`
+	Nodes     []HitsNode  `json:"nodes" doc:"the nodes that were queried"`
 }
 
 // PolicyHitsList are the hits of all policies that have any.
 type PolicyHitsList struct {
-	Policies []PolicySummary `json:"policies" doc:"by id"`
-	Complete bool            `json:"complete" doc:"every node has answered"`
-	Nodes    []HitsNode      `json:"nodes" doc:"who was asked"`
+	Policies []PolicySummary `json:"policies" doc:"sorted by id"`
+	Complete bool            `json:"complete" doc:"every node responded"`
+	Nodes    []HitsNode      `json:"nodes" doc:"the nodes that were queried"`
 }
 
 // PolicySummary is one policy in the list of hits.
 type PolicySummary struct {
 	PolicyID string              `json:"policy_id"`
-	Mode     identity.PolicyMode `json:"mode,omitempty" doc:"as of now; absent where the policy was deleted"`
+	Mode     identity.PolicyMode `json:"mode,omitempty" doc:"the current mode; absent if the policy was deleted"`
 	Agents   int64               `json:"agents" doc:"how many agents are listed"`
 	Hits
 }
@@ -39,8 +39,8 @@ type AgentHits struct {
 	AgentID string           `json:"agent_id"`
 	LastAt  identity.Instant `json:"last_at"`
 	Hits
-	Scopes      []ScopeHits `json:"scopes" doc:"by scope that was asked for; a request counts for each of its scopes"`
-	OtherScopes Hits        `json:"other_scopes" doc:"of scopes that are not listed"`
+	Scopes      []ScopeHits `json:"scopes" doc:"hits by requested scope; a request counts once for each of its scopes"`
+	OtherScopes Hits        `json:"other_scopes" doc:"hits of unlisted scopes"`
 }
 
 // ScopeHits are the hits of one scope of an agent.
@@ -54,5 +54,5 @@ type HitsNode struct {
 	ID      string           `json:"id"`
 	Replied bool             `json:"replied"`
 	Error   string           `json:"error,omitempty" doc:"why its hits are not known"`
-	Since   identity.Instant `json:"since,omitempty" doc:"when it was started, and began to count"`
+	Since   identity.Instant `json:"since,omitempty" doc:"when the node started counting"`
 }

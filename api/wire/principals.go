@@ -13,7 +13,7 @@ type PrincipalRequest struct {
 type PrincipalUpdate struct {
 	DisplayName string          `json:"display_name,omitempty"`
 	Groups      []string        `json:"groups,omitempty"`
-	Status      identity.Status `json:"status,omitempty" doc:"suspended or deactivated also ends every token that rests on the principal"`
+	Status      identity.Status `json:"status,omitempty" doc:"suspended or deactivated also ends every token that depends on the principal"`
 }
 
 // Principal is a human who lends authority to agents.
@@ -22,7 +22,7 @@ type Principal struct {
 	DisplayName string           `json:"display_name"`
 	Groups      []string         `json:"groups"`
 	Status      identity.Status  `json:"status"`
-	Handle      identity.Handle  `json:"handle" doc:"the principal at their current generation"`
+	Handle      identity.Handle  `json:"handle" doc:"revocation handle of the principal's current generation"`
 	CreatedAt   identity.Instant `json:"created_at"`
 	UpdatedAt   identity.Instant `json:"updated_at"`
 	Revision    uint64           `json:"revision" doc:"log index of the last change"`

@@ -14,25 +14,25 @@ const MaxDrafts = 100
 
 // SimulateRequest asks what would come of a request. The first fields are those of POST /api/v1/sessions.
 type SimulateRequest struct {
-	Action          string          `json:"action,omitempty" doc:"CreateSession, CallTool or Delegate; absent: CallTool where there is a tool, and else CreateSession"`
-	AgentID         string          `json:"agent_id,omitempty" doc:"who asks; there, unless replay is"`
+	Action          string          `json:"action,omitempty" doc:"CreateSession, CallTool or Delegate; absent: CallTool if there is a tool, and else CreateSession"`
+	AgentID         string          `json:"agent_id,omitempty" doc:"the requesting agent; required without replay"`
 	PrincipalUserID string          `json:"principal_user_id,omitempty" zero:"invalid" doc:"absent: an autonomous run"`
 	RequestedScopes identity.Scopes `json:"requested_scopes,omitempty" doc:"absent: the agent's default scopes"`
 	Audience        []string        `json:"audience,omitempty" doc:"application ids or audience URIs"`
-	TriggerReason   string          `json:"trigger_reason,omitempty" doc:"of a delegation: its reason"`
+	TriggerReason   string          `json:"trigger_reason,omitempty" doc:"for a delegation: its reason"`
 	MaxDuration     int64           `json:"max_duration_seconds,omitempty"`
 
-	Lends       bool             `json:"lends,omitempty" doc:"true: as for a caller with role runtime, who lends in the principal's name where there is no delegation; else as for the agent itself"`
-	Chain       []string         `json:"chain,omitempty" doc:"the agents before this one, the first one first: each is taken to have a session with all that it may have"`
-	ParentToken string           `json:"parent_token,omitempty" doc:"the parent's session token, in place of chain"`
-	Tool        *SimulatedTool   `json:"tool,omitempty" doc:"the tool that is called, under a session as the other fields ask for"`
-	MaxHops     int64            `json:"max_hops,omitempty" doc:"of a delegation"`
+	Lends       bool             `json:"lends,omitempty" doc:"true: simulate a runtime, which creates a missing delegation for the principal; false: simulate the agent itself"`
+	Chain       []string         `json:"chain,omitempty" doc:"the preceding agents, in order; each is assumed to have its widest possible session"`
+	ParentToken string           `json:"parent_token,omitempty" doc:"the parent's session token, instead of chain"`
+	Tool        *SimulatedTool   `json:"tool,omitempty" doc:"the tool to call in the session that the other fields describe"`
+	MaxHops     int64            `json:"max_hops,omitempty" doc:"for a delegation: the maximum number of agents in a chain"`
 	SourceIP    string           `json:"source_ip,omitempty" zero:"invalid" doc:"the address that the request comes from; absent: none is known"`
-	Time        identity.Instant `json:"time,omitempty" doc:"when it is made; absent: now"`
-	Approved    bool             `json:"approved,omitempty" doc:"true: as if a human had approved this very request"`
+	Time        identity.Instant `json:"time,omitempty" doc:"time of the request; default: now"`
+	Approved    bool             `json:"approved,omitempty" doc:"true: simulate an approved request"`
 
-	Policies []PolicyRequest `json:"policies,omitempty" doc:"drafts, at most 100: each takes the place of the policy of its id, or is one more"`
-	Replay   *ReplayRequest  `json:"replay,omitempty" doc:"in place of a request: decide again on those that the audit trail has recorded; the answer is a Replay, for role auditor"`
+	Policies []PolicyRequest `json:"policies,omitempty" doc:"up to 100 drafts; each replaces the policy with its id, or adds a policy"`
+	Replay   *ReplayRequest  `json:"replay,omitempty" doc:"instead of one request, evaluate the requests in the audit trail; returns a Replay and requires the auditor role"`
 }
 
 // SimulatedTool is a tool that is called.
@@ -49,10 +49,10 @@ type Simulation struct {
 	Action    string            `json:"action"`
 	Allowed   bool              `json:"allowed"`
 	Refusal   *Refusal          `json:"refusal,omitempty"`
-	Session   *SimulatedSession `json:"session,omitempty" doc:"what would be granted"`
-	Rules     []RuleOutcome     `json:"rules" doc:"the model's own rules, in the order in which they speak"`
-	Policies  []PolicyOutcome   `json:"policies" doc:"by id"`
-	Monitored []string          `json:"monitored" doc:"policies that would have denied it, were they enforced"`
+	Session   *SimulatedSession `json:"session,omitempty" doc:"the session that would be granted"`
+	Rules     []RuleOutcome     `json:"rules" doc:"the built-in rules, in evaluation order"`
+	Policies  []PolicyOutcome   `json:"policies" doc:"sorted by id"`
+	Monitored []string          `json:"monitored" doc:"policies that would have denied it if they were enforced"`
 }
 
 // Refusal is why something is refused.
@@ -67,15 +67,15 @@ type Refusal struct {
 type SimulatedSession struct {
 	Scopes       identity.Scopes `json:"scopes"`
 	Audience     []string        `json:"audience"`
-	Chain        []string        `json:"chain" doc:"all agents, the first one first and the one that acts last"`
-	DelegationID string          `json:"delegation_id,omitempty" doc:"absent for an autonomous run, and where it would be made for the session"`
+	Chain        []string        `json:"chain" doc:"all agents, from the first to the acting one"`
+	DelegationID string          `json:"delegation_id,omitempty" doc:"absent for an autonomous run, and if it would be made for the session"`
 	ExpiresIn    int64           `json:"expires_in" doc:"seconds"`
 }
 
 // RuleOutcome is what one of the model's own rules came to.
 type RuleOutcome struct {
 	Rule    string `json:"rule"`
-	Outcome string `json:"outcome" doc:"passes, refuses, or not-reached as a rule before it refused"`
+	Outcome string `json:"outcome" doc:"passes, refuses, or not-reached if an earlier rule refused"`
 	Detail  string `json:"detail,omitempty"`
 }
 
@@ -84,6 +84,6 @@ type PolicyOutcome struct {
 	PolicyID      string              `json:"policy_id"`
 	Mode          identity.PolicyMode `json:"mode"`
 	Outcome       string              `json:"outcome" doc:"passes, forbids, requires-approval, approved, would-forbid in mode monitor, error, not-applicable, not-reached or off"`
-	ApplicationID string              `json:"application_id,omitempty" doc:"for which it forbids, where it is not for all"`
+	ApplicationID string              `json:"application_id,omitempty" doc:"the application for which the policy forbids; absent: all"`
 	Detail        string              `json:"detail,omitempty"`
 }

@@ -9,12 +9,12 @@ import (
 // Stop is part of every answer to something that stops something: how far the stop has come.
 type Stop struct {
 	Committed       bool             `json:"committed" doc:"a quorum has it on disk"`
-	Fenced          bool             `json:"fenced" doc:"no node acts any more as if it had not happened; only ever true with wait=fenced"`
-	Nodes           []FencedNode     `json:"nodes,omitempty" doc:"with wait=fenced: how each node stands"`
-	Denied          *Denied          `json:"denied,omitempty" doc:"with wait=fenced: who denied it before it was committed"`
-	ValidatorsUntil identity.Instant `json:"validators_until,omitempty" doc:"once fenced: when services that lease freshness from a node have heard of it as well"`
-	OfflineUntil    identity.Instant `json:"offline_until,omitempty" doc:"once fenced: when tokens for services that never ask have ended as well"`
-	Detail          string           `json:"detail,omitempty" doc:"what else there is to know"`
+	Fenced          bool             `json:"fenced" doc:"true: no node serves from older state; requires wait=fenced"`
+	Nodes           []FencedNode     `json:"nodes,omitempty" doc:"with wait=fenced: the state of each node"`
+	Denied          *Denied          `json:"denied,omitempty" doc:"with wait=fenced: the nodes that denied the handles before the commit"`
+	ValidatorsUntil identity.Instant `json:"validators_until,omitempty" doc:"once fenced: the time by which all validators with a lease enforce the stop"`
+	OfflineUntil    identity.Instant `json:"offline_until,omitempty" doc:"once fenced: the time by which all tokens for offline verification have expired"`
+	Detail          string           `json:"detail,omitempty" doc:"additional information"`
 }
 
 // Progress is how far the stop has come. It makes every answer that embeds a Stop one that can be asked.
@@ -31,13 +31,13 @@ const (
 type FencedNode struct {
 	ID    string  `json:"id"`
 	State string  `json:"state" doc:"fenced, lease-expired or waiting"`
-	After float64 `json:"after_ms" doc:"milliseconds from the commit; of a node that is waiting: so far"`
+	After float64 `json:"after_ms" doc:"milliseconds from the commit; for a waiting node: the time so far"`
 }
 
 // Denied says how far a deny has come that did not wait for the commit.
 type Denied struct {
-	Nodes int     `json:"nodes" doc:"nodes that have it in their sets"`
-	Of    int     `json:"of" doc:"nodes that there are"`
+	Nodes int     `json:"nodes" doc:"number of nodes that deny the handles"`
+	Of    int     `json:"of" doc:"total number of nodes"`
 	After float64 `json:"after_ms" doc:"milliseconds until the last of them had it"`
 }
 

@@ -29,32 +29,32 @@ const MaxStreamEntries = 500
 // RevocationEvent is the data of an event of the stream. Which fields it has depends on the event.
 type RevocationEvent struct {
 	Node      string `json:"node,omitempty" doc:"open: the node that sends it"`
-	Log       string `json:"log,omitempty" doc:"open: names the log that indexes are of; where it is another than before, they begin anew"`
-	Resumed   bool   `json:"resumed,omitempty" doc:"open: true where it goes on from the index that was asked for; else a snapshot follows"`
-	Hashed    bool   `json:"hashed,omitempty" doc:"open: handles of agents and principals come as sha256_ and the SHA-256 of the handle in base64url, as the request has asked by X-Deputy-Handles: hashed"`
-	Heartbeat int64  `json:"heartbeat_milliseconds,omitempty" doc:"open: something is sent at least that often"`
+	Log       string `json:"log,omitempty" doc:"open: identifies the log of the indexes; if it changes, indexes restart"`
+	Resumed   bool   `json:"resumed,omitempty" doc:"open: true if the stream resumes at the requested index; otherwise a snapshot follows"`
+	Hashed    bool   `json:"hashed,omitempty" doc:"open: handles of agents and principals are sent as sha256_ plus their SHA-256 in base64url, as requested by X-Deputy-Handles: hashed"`
+	Heartbeat int64  `json:"heartbeat_milliseconds,omitempty" doc:"open: the longest interval between two messages"`
 
-	Index   uint64           `json:"index,omitempty" doc:"synced, commit, purge: who has everything so far has all that the log had brought up to here"`
+	Index   uint64           `json:"index,omitempty" doc:"synced, commit, purge: the events so far contain all revocations up to this log index"`
 	Entries []RevokedHandle  `json:"entries,omitempty" doc:"snapshot, deny, commit: at most 500"`
 	Count   int64            `json:"count,omitempty" doc:"synced: handles in the snapshot"`
-	Before  identity.Instant `json:"before,omitempty" doc:"synced, purge: what expires no later is forgotten"`
+	Before  identity.Instant `json:"before,omitempty" doc:"synced, purge: forget entries that expire at or before this time"`
 
 	Code   string `json:"code,omitempty" doc:"end: why, such as not-fresh, shutting-down, behind or unauthenticated"`
-	Detail string `json:"detail,omitempty" doc:"end: the same at length"`
+	Detail string `json:"detail,omitempty" doc:"end: the reason in detail"`
 }
 
 // RevokedHandle is an entry of the revocation set, as validators need it.
 type RevokedHandle struct {
 	Handle      identity.Handle  `json:"handle"`
-	ExpiresAt   identity.Instant `json:"expires_at" doc:"no token that carries the handle outlives it; of a provisional one: forget it then"`
-	Provisional bool             `json:"provisional,omitempty" doc:"true: not known to be committed; it counts all the same"`
+	ExpiresAt   identity.Instant `json:"expires_at" doc:"no token with this handle outlives this time; forget a provisional entry then"`
+	Provisional bool             `json:"provisional,omitempty" doc:"true: possibly not committed yet; enforce it anyway"`
 }
 
 // ValidatorLease answers how long a validator may trust itself.
 type ValidatorLease struct {
-	ValidFor float64          `json:"valid_for_milliseconds" doc:"counted from when the question was sent, never from when the answer came"`
-	Index    uint64           `json:"index" doc:"the lease is good only for a validator that has everything up to here"`
+	ValidFor float64          `json:"valid_for_milliseconds" doc:"counted from sending the request, never from receiving the response"`
+	Index    uint64           `json:"index" doc:"the lease is valid only if the validator has all events up to this index"`
 	Reached  bool             `json:"reached" doc:"seen is at least index"`
-	Log      string           `json:"log" doc:"the log that index is of, as in the stream's open event"`
-	Time     identity.Instant `json:"time" doc:"the node's clock: a validator whose own is further behind than two seconds must not rely on the lease"`
+	Log      string           `json:"log" doc:"the log of the index, as in the stream's open event"`
+	Time     identity.Instant `json:"time" doc:"the node's clock; a validator more than two seconds behind must not rely on the lease"`
 }

@@ -15,7 +15,7 @@ import "github.com/deputy-id/deputy/identity"
 const (
 	HeaderIndex          = "X-Deputy-Index"      // answer of a write: its log index; in a request: serve state at least this new
 	HeaderFenced         = "X-Deputy-Fenced"     // answer of a write with wait=fenced: whether no node acts any more on what was before it
-	HeaderFresh          = "X-Deputy-Fresh"      // answer: "false" where the node can't vouch for its state, which may be old; else absent
+	HeaderFresh          = "X-Deputy-Fresh"      // answer: "false" if the node has no valid lease, so its state may be stale; else absent
 	HeaderRequestID      = "X-Request-Id"        // on every answer; taken over from the request where it is sane
 	HeaderIdempotencyKey = "Idempotency-Key"     // on replicated writes: repeat safely
 	HeaderReplayed       = "Idempotent-Replayed" // answer of a write: "true" where its Idempotency-Key was used before, and nothing was done again
@@ -35,7 +35,7 @@ const (
 	// On the answer, for the proxy to copy: whose request it is. Empty where there is nothing to say.
 	HeaderApplication = "X-Deputy-Application"
 	HeaderAgent       = "X-Deputy-Agent"   // that acts now
-	HeaderUser        = "X-Deputy-User"    // whom it acts for
+	HeaderUser        = "X-Deputy-User"    // the user that it acts for
 	HeaderSession     = "X-Deputy-Session" // ses_…
 	HeaderScope       = "X-Deputy-Scope"   // of the token, separated by spaces
 )
@@ -69,10 +69,10 @@ type Problem struct {
 	Detail   string                `json:"detail,omitempty"`
 	Instance string                `json:"instance,omitempty" doc:"the request id, as in X-Request-Id"`
 	Hint     string                `json:"hint,omitempty" doc:"what to do next"`
-	Errors   []identity.FieldError `json:"errors,omitempty" doc:"what is wrong with single fields"`
+	Errors   []identity.FieldError `json:"errors,omitempty" doc:"errors of individual fields"`
 	PolicyID string                `json:"policy_id,omitempty" doc:"the policy that refused, or agrees with the refusal"`
 
-	ApprovalID string `json:"approval_id,omitempty" doc:"what a human is asked to approve, or has denied"`
+	ApprovalID string `json:"approval_id,omitempty" doc:"id of the pending or denied approval"`
 }
 
 // Code returns the error code at the end of the problem's type, or "" for a foreign problem.
@@ -88,12 +88,12 @@ type Deleted struct {
 	ID string `json:"id"`
 	// Handles are what was denied along with it.
 	Handles []identity.Handle `json:"handles,omitempty" doc:"handles that were revoked along with it"`
-	Known   bool              `json:"known" doc:"false: nothing of that id was there"`
+	Known   bool              `json:"known" doc:"false: no object had this id"`
 	Index   uint64            `json:"index,omitempty" doc:"log index of the deletion; absent while it is not committed"`
 	// Of an API token.
-	Ended     []MadeObjects `json:"ended,omitempty" doc:"of an API token: what it has made, or given, and what ended with it"`
-	Remaining []MadeObjects `json:"remaining,omitempty" doc:"of an API token: what it has made and what goes on"`
-	Note      string        `json:"note,omitempty" doc:"what is not known"`
+	Ended     []MadeObjects `json:"ended,omitempty" doc:"for an API token: the objects that it created or approved and that ended with it"`
+	Remaining []MadeObjects `json:"remaining,omitempty" doc:"for an API token: the objects that it created and that remain"`
+	Note      string        `json:"note,omitempty" doc:"explains gaps in the lists"`
 	DryRun    bool          `json:"dry_run,omitempty" doc:"nothing was changed"`
 	Stop
 }
@@ -108,23 +108,23 @@ type MadeObjects struct {
 
 // Reason is the body of a change that wants to know why.
 type Reason struct {
-	Reason string `json:"reason,omitempty" doc:"kept with the revocation, shown to auditors"`
+	Reason string `json:"reason,omitempty" doc:"stored with the revocation, shown to auditors"`
 }
 
 // Settings hold for the whole cluster.
 type Settings struct {
 	ClusterID              string   `json:"cluster_id"`
 	Issuer                 string   `json:"issuer" doc:"iss of every token"`
-	ExternalURLs           []string `json:"external_urls" doc:"further URLs under which the cluster is reached"`
-	OfflineTokenTTLSeconds int64    `json:"offline_token_ttl_seconds" doc:"longest token for an application that verifies offline"`
-	LeaseMilliseconds      int64    `json:"lease_milliseconds" doc:"how long a node may speak after it proved to be fresh"`
-	KeyRotationSeconds     int64    `json:"key_rotation_seconds" doc:"how often each node makes a new token key; 0: only by command"`
-	OperatorsAddNodes      bool     `json:"operators_add_nodes" doc:"role operator may make join tokens, and so do as much as an admin"`
-	ProtectPolicies        bool     `json:"protect_policies" doc:"a provisioner can't change or delete an object so that an enforced policy stops forbidding something; false: such changes are made, and warned of"`
+	ExternalURLs           []string `json:"external_urls" doc:"additional URLs of the cluster"`
+	OfflineTokenTTLSeconds int64    `json:"offline_token_ttl_seconds" doc:"maximum token lifetime for applications that verify offline"`
+	LeaseMilliseconds      int64    `json:"lease_milliseconds" doc:"duration of a node's lease"`
+	KeyRotationSeconds     int64    `json:"key_rotation_seconds" doc:"how often each node rotates its signing key; 0: only by command"`
+	OperatorsAddNodes      bool     `json:"operators_add_nodes" doc:"true: operators may create join tokens, which makes them as powerful as admins"`
+	ProtectPolicies        bool     `json:"protect_policies" doc:"true: refuse a provisioner's change or deletion that weakens an enforced policy; false: apply it and warn"`
 
 	DefaultSigningAlg identity.SigningAlg `json:"default_signing_alg,omitempty" doc:"EdDSA or ES256: how tokens of new applications are signed"`
 
-	RevocationsKeptSeconds int64            `json:"revocations_kept_seconds" doc:"how long a revocation is known at least; can't be set"`
-	DeletionsKnownSince    identity.Instant `json:"deletions_known_since,omitempty" doc:"since when the revocations have every deletion; absent where none was ever forgotten"`
+	RevocationsKeptSeconds int64            `json:"revocations_kept_seconds" doc:"minimum retention of a revocation; read-only"`
+	DeletionsKnownSince    identity.Instant `json:"deletions_known_since,omitempty" doc:"the revocations include every deletion since this time; absent if none was ever purged"`
 	Revision               uint64           `json:"revision,omitempty" doc:"log index of the last change; absent until the upgrade from the first release is finished"`
 }
