@@ -38,3 +38,11 @@ func TestADelegationIsWrittenAsTheEncoderWouldWriteIt(t *testing.T) {
 	d := wire.Delegation{ID: "dlg_1", Scopes: "a b", Status: identity.DelegationActive, ExpiresAt: 1, CreatedAt: 1}
 	require.Zero(t, testing.AllocsPerRun(100, func() { room = appendDelegation(room[:0], &d) }))
 }
+
+func BenchmarkEncodeDelegation(b *testing.B) {
+	d := wire.Delegation{ID: "dlg_1", Scopes: "mail:read mail:send", CreatedAt: 1_800_000_000_123, ExpiresAt: 1_800_003_600_123}
+	var text []byte
+	for b.Loop() {
+		text = appendDelegation(text[:0], &d)
+	}
+}
