@@ -1,180 +1,104 @@
-// Package bench measures a Deputy cluster and says how far it is from what the machine could do.
+// Package bench measures a Deputy cluster and compares it with the best that the machine can do.
 //
-// A figure alone ages with the machine it was printed on, so every run also measures its own ceilings: the
-// bare signature, an HTTP handler that does nothing, and a handler that does only the one thing that can't be
-// left out. What is asked of Deputy is a ratio to those, taken in the same run, on the same core, by the same
-// generator. Machines are noisy, so subjects take turns in short rounds and the median of the rounds' ratios
-// is what counts.
+// A bare figure ages with its machine, so a run also measures ceilings: an HTTP handler that does nothing, and one that
+// does only the unavoidable work. Deputy's targets are ratios to those, from the same run, core and generator. Machines
+// are noisy, so the subjects take turns in short rounds, and the median of the rounds' ratios counts.
 //
-// Ratios are of closed loops: a connection asks again only once it has its answer. Such a load finds the
-// throughput of a server; its latencies are those under exactly that many connections, and say nothing about
-// a server that is offered more than it can take (the "coordinated omission" of open systems). Reports say so.
-// Drive and MeasureLatency offer requests when they are due, for what concerns latency.
-//
-// It is the one package outside api and proxy that imports fasthttp: the ceilings are made of it.
+// Run and Writes measure throughput with closed loads. Drive and MeasureLatency measure latency with open loads.
+// All four work on a testbed: servers, a fixture, and generators from package load. After an interrupt or a failed
+// cleanup they return the result so far together with the error.
 package bench
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"net/url"
+	"net/http"
 	"time"
 
+	"github.com/deputy-id/deputy/bench/load"
 	"github.com/deputy-id/deputy/bench/report"
-	"github.com/deputy-id/deputy/client"
-	"github.com/deputy-id/deputy/identity"
 )
 
-// Workload names what the load does.
-type Workload string
-
-// The workloads: tokens by client_credentials, and introspection of tokens that the node has seen before.
+// Deputy's targets, as the median ratio to the ceiling of the same run.
 const (
-	WorkloadMint       Workload = "mint"
-	WorkloadIntrospect Workload = "introspect"
+	MintTarget        = 0.85 // to an HTTP handler that only signs, on one core
+	PoliciesTarget    = 0.60 // the same with additional policies
+	ColdTarget        = 0.90 // introspection of unseen tokens, to an HTTP handler that verifies each
+	IntrospectTarget  = 0.75 // to an HTTP handler that hashes the token and looks it up
+	ScaleTarget       = 0.90 // a full store, to an empty one
+	DelegationsTarget = 0.60 // delegations created at the leader, to commands that bare raft applies
 )
 
-// What the project asks of itself, as the median ratio to the ceiling of the same run on one server core.
+// Bounds of all benchmarks.
 const (
-	MintTarget       = 0.85 // to an HTTP handler that signs and does nothing else
-	PoliciesTarget   = 0.60 // mint with policies of the run's own as well, to the same
-	ColdTarget       = 0.90 // introspection of tokens not seen before, to an HTTP handler that verifies each
-	IntrospectTarget = 0.75 // to an HTTP handler that hashes the token and looks it up
-	ScaleTarget      = 0.90 // mint speed over a full store, to an empty one
+	MaxRounds = 1000
+	minRound  = 50 * time.Millisecond // a shorter round measures mostly its own start and end
+	maxRun    = 45 * time.Minute      // below the lifetime of the tokens that are minted in advance
+	maxFetch  = 64 << 20              // bytes of metrics or of a CPU profile
+	pollEvery = 50 * time.Millisecond
 )
 
-// Bounds of a run.
-const (
-	MaxConcurrency = 4096
-	MaxRounds      = 1000
-	MaxWarmTokens  = 10_000
-	minRound       = 50 * time.Millisecond // shorter ones measure the start and the end of a round
-)
-
-// Options say what to measure, and where.
-type Options struct {
-	Workload Workload
-
-	// Client reaches the nodes to load, with role admin: the run makes an agent and an application, and removes
-	// them. Connections are spread evenly over its addresses. Where it is nil the run brings up one server of
-	// the binary itself, in memory and pinned to one core; only then are the ratios those of one server core.
-	Client *client.Client
-	Binary string // path of the deputy binary, for the ceilings and for the run's own server
-
-	Concurrency int           // connections of the closed loop
-	Duration    time.Duration // measured time of each subject, over all rounds
-	WarmUp      time.Duration // of each subject, before the first round; shown, not counted
-	Rounds      int           // turns that the subjects take
-	WarmTokens  int           // distinct tokens that introspection goes round
-	Cold        bool          // introspection is of tokens that the node has not seen, each asked about once
-
-	SecretOnly bool                // mint by client_secret alone, without the same by private_key_jwt and with DPoP beside it
-	SigningAlg identity.SigningAlg // of the tokens that are minted; "": EdDSA
-	Policies   int                 // that are made beside those that a new cluster comes with; every tenth applies to each mint
-
-	Profile string       // where to write a CPU profile of the run's own server; empty for none
-	Logger  *slog.Logger // what happens at the beginning and the end
-
-	Progress *report.Progress // while it runs; nil for none
-	Stderr   io.Writer        // of the processes started; nil drops it
+// Host is what a benchmark needs from the command that runs it.
+type Host struct {
+	Binary   string           // path of the deputy binary; servers and ceilings run as its child processes
+	Logger   *slog.Logger     // may be nil
+	Progress *report.Progress // may be nil
+	Stderr   io.Writer        // of the child processes; may be nil
 }
 
-// Defaults of Options.
-const (
-	DefaultConcurrency = 64
-	DefaultDuration    = 10 * time.Second
-	DefaultWarmUp      = time.Second
-	DefaultRounds      = 20
-	DefaultWarmTokens  = 256
-)
-
-func (o *Options) setDefaults() {
-	if o.Concurrency == 0 {
-		o.Concurrency = DefaultConcurrency
+// within checks the range of an option.
+func within[T cmp.Ordered](name string, value, low, high T) error {
+	if value >= low && value <= high {
+		return nil
 	}
-	if o.Duration == 0 {
-		o.Duration = DefaultDuration
-	}
-	if o.WarmUp == 0 {
-		o.WarmUp = DefaultWarmUp
-	}
-	if o.Rounds == 0 {
-		o.Rounds = DefaultRounds
-	}
-	if o.WarmTokens == 0 {
-		o.WarmTokens = DefaultWarmTokens
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	return fmt.Errorf("%s is %v; it must be between %v and %v", name, value, low, high)
 }
 
-func (o *Options) validate() error {
-	if o.Workload != WorkloadMint && o.Workload != WorkloadIntrospect {
-		return fmt.Errorf("workload is %q; it must be %s or %s", o.Workload, WorkloadMint, WorkloadIntrospect)
-	}
-	if o.Cold && (o.Workload != WorkloadIntrospect || o.Client != nil) {
-		return errors.New("only introspection by the run's own server can be of tokens that it has not seen")
-	}
-	if o.Policies != 0 && (o.Workload != WorkloadMint || o.Client != nil) {
-		return errors.New("only a run's own server is given policies, and only mints ask them")
-	}
-	if o.SigningAlg != "" && o.Workload != WorkloadMint {
-		return errors.New("a signing algorithm is for mints alone")
-	}
-	if o.SecretOnly && o.Workload != WorkloadMint {
-		return errors.New("only mints prove a client in several ways, of which to leave some out")
-	}
-	if o.Policies < 0 || o.Policies > MaxPolicies {
-		return fmt.Errorf("policies is %d; it must be between 0 and %d", o.Policies, MaxPolicies)
-	}
-	if o.Profile != "" && o.Client != nil {
-		return errors.New("only the run's own server can be profiled; nodes serve profiles at their ops listener")
-	}
-	if o.Binary == "" {
-		return errors.New("the path of the deputy binary is missing; the ceilings run in a process of their own")
-	}
-	if o.Concurrency < 1 || o.Concurrency > MaxConcurrency {
-		return fmt.Errorf("concurrency is %d; it must be between 1 and %d", o.Concurrency, MaxConcurrency)
-	}
-	if o.Rounds < 1 || o.Rounds > MaxRounds {
-		return fmt.Errorf("rounds is %d; it must be between 1 and %d", o.Rounds, MaxRounds)
-	}
-	if o.Duration/time.Duration(o.Rounds) < minRound {
-		return fmt.Errorf("%d rounds in %s are too short; a round takes at least %s", o.Rounds, o.Duration, minRound)
-	}
-	if o.WarmUp < 0 {
-		return fmt.Errorf("warm-up is %s; it can't be negative", o.WarmUp)
-	}
-	if o.WarmTokens < 1 || o.WarmTokens > MaxWarmTokens {
-		return fmt.Errorf("warm tokens is %d; it must be between 1 and %d", o.WarmTokens, MaxWarmTokens)
-	}
-	if o.Client != nil {
-		_, err := nodeAddresses(o.Client)
-		return err
+// boundOption replaces a zero value with the fallback, and checks its range.
+func boundOption[T cmp.Ordered](name string, value *T, fallback, low, high T) error {
+	*value = cmp.Or(*value, fallback)
+	return within(name, *value, low, high)
+}
+
+// refuse returns the message as an error if the condition holds.
+func refuse(condition bool, message string) error {
+	if condition {
+		return errors.New(message)
 	}
 	return nil
 }
 
-// nodeAddresses returns host:port of each of a client's nodes.
-func nodeAddresses(c *client.Client) ([]string, error) {
-	var addresses []string
-	for _, node := range c.Addresses() {
-		u, err := url.Parse(node)
-		if err != nil || u.Scheme != "http" || u.Hostname() == "" || u.Port() == "" || u.Path != "" {
-			return nil, fmt.Errorf("node %q is not a plain-HTTP base URL with a port, such as http://127.0.0.1:8401", node)
+// await polls until done returns true, for at most startTimeout.
+func await(ctx context.Context, what string, done func(context.Context) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for !done(ctx) {
+		if err := load.Pause(ctx, pollEvery); err != nil {
+			return fmt.Errorf("waiting for %s: %w", what, err)
 		}
-		addresses = append(addresses, u.Host)
 	}
-	return addresses, nil
+	return nil
 }
 
-func orDefault[T comparable](value, fallback T) T {
-	var zero T
-	if value == zero {
-		return fallback
+// fetch returns the body of a successful GET. The server may work for busy, plus the default timeout.
+func fetch(ctx context.Context, url string, busy time.Duration) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, busy+load.DefaultTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
 	}
-	return value
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s returned %s", request.URL.Redacted(), response.Status)
+	}
+	return io.ReadAll(io.LimitReader(response.Body, maxFetch))
 }

@@ -1,18 +1,19 @@
 package bench
 
 import (
-	"bufio"
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"log"
-	"net"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,269 +22,250 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/deputy-id/deputy/bench/load"
+	"github.com/deputy-id/deputy/bench/result"
 	"github.com/deputy-id/deputy/identity"
 )
 
-// Ceiling names a server that does one thing only: what a subject can't be faster than.
-type Ceiling string
-
-// The ceilings. Each reads the very request that the subject reads, and answers as many bytes.
+// A ceiling is a server that does only one thing, so a node cannot be faster. It reads the node's requests and responds
+// with as many bytes.
 const (
-	CeilingEmpty  Ceiling = "empty"  // answers a constant
-	CeilingSign   Ceiling = "sign"   // signs as many bytes as a token has before its signature, and answers the token
-	CeilingVerify Ceiling = "verify" // verifies the signature of the token in the request, each time
-	CeilingLookup Ceiling = "lookup" // hashes the token in the request and looks it up
+	ceilingEmpty  = "empty"  // returns a constant
+	ceilingSign   = "sign"   // signs as many bytes as a token has, and returns the token
+	ceilingVerify = "verify" // verifies the signature of the token in the request
+	ceilingLookup = "lookup" // hashes the token in the request and looks it up
 )
 
-// ceilings lists them all, in the order they are shown.
-func ceilings() []Ceiling { return []Ceiling{CeilingEmpty, CeilingSign, CeilingVerify, CeilingLookup} }
-
-// CeilingOptions say what the ceilings answer.
-type CeilingOptions struct {
-	Kinds      []Ceiling
-	BodyBytes  int // of every answer
-	TokenBytes int // of the token that CeilingSign makes
-
-	// VerifyKey is the public key that CeilingVerify verifies by, as a JWK's x has it; "": that of CeilingSign.
-	VerifyKey string
-
-	SigningAlg identity.SigningAlg // of CeilingSign; "": EdDSA
+var ceilingTitles = map[string]string{
+	ceilingEmpty:  "empty handler",
+	ceilingSign:   "handler + sign",
+	ceilingVerify: "handler + verify",
+	ceilingLookup: "handler + cached lookup",
 }
 
-// Sizes of ceilings where the caller gives none: those of the figures that the project compares itself to.
+// Defaults and bounds of the ceilings.
 const (
 	DefaultBodyBytes  = 300
 	DefaultTokenBytes = 690
 	maxTokenBytes     = 4096
+
+	// signaturePart is the length of a token's last segment, with the dot before it.
+	signaturePart   = 1 + (ed25519.SignatureSize*8+5)/6
+	signRatePath    = "/sign-rate"
+	longestSignRate = 10 * time.Second
 )
 
-const (
-	// signaturePart is an Ed25519 signature as a token's last segment, with the dot before it.
-	signaturePart = 1 + (ed25519.SignatureSize*8+5)/6
-	// ceilingBodyLimit and the timeouts of the ceilings' server are roomy: it serves one generator on loopback.
-	ceilingBodyLimit = 1 << 20
-	ceilingTimeout   = 30 * time.Second
-	signRatePath     = "/sign-rate"
-	longestSignRate  = 10 * time.Second
-)
+// CeilingOptions configure ServeCeilings.
+type CeilingOptions struct {
+	Kinds      []string
+	BodyBytes  int                 // of every response
+	TokenBytes int                 // sign: of the token
+	SigningAlg identity.SigningAlg // sign: "" means EdDSA
+	VerifyKey  string              // verify: the x of a JWK; "" is the key of the sign ceiling
 
-func (o *CeilingOptions) validate() error {
-	if len(o.Kinds) == 0 {
-		return fmt.Errorf("no ceiling named; there are %v", ceilings())
-	}
-	if o.BodyBytes < 32 || o.BodyBytes > load.MaxResponseBytes/2 {
-		return fmt.Errorf("body has %d bytes; it must have 32 to %d", o.BodyBytes, load.MaxResponseBytes/2)
-	}
-	if o.TokenBytes < 128 || o.TokenBytes > maxTokenBytes {
-		return fmt.Errorf("token has %d bytes; it must have 128 to %d", o.TokenBytes, maxTokenBytes)
-	}
-	return nil
+	tokens []string // lookup: the known tokens, which are the child's spec
 }
 
-// ceilingAddresses is the line that ServeCeilings writes once it listens: host:port of each kind.
-type ceilingAddresses map[Ceiling]string
-
-// ServeCeilings serves the ceilings on loopback, each on a port of its own. It reads the tokens that
-// CeilingLookup knows from in, one a line up to an empty line, writes the addresses to out as one line of
-// JSON, and serves until in ends: a parent that dies leaves no server behind.
-func ServeCeilings(ctx context.Context, o CeilingOptions, in io.Reader, out io.Writer) error {
-	if err := o.validate(); err != nil {
-		return err
-	}
-	lines := bufio.NewScanner(in)
-	known, err := readTokens(lines, o.BodyBytes)
+// startCeilings probes op, and starts ceilings with its sizes on the server's core.
+func (b *testbed) startCeilings(ctx context.Context, op load.Operation, o CeilingOptions) (subjects []*subject, _ *result.Exchange, _ error) {
+	sizes, err := b.probe(ctx, op)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{7}, ed25519.SeedSize)) // signs nothing that anybody trusts
-	sign, err := ceilingKey(o.SigningAlg, key)
-	if err != nil {
-		return err
+	args := []string{
+		"ceiling-server", "--body-bytes", strconv.Itoa(sizes.Body), "--token-bytes", strconv.Itoa(sizes.Token),
+		"--verify-key", o.VerifyKey, "--signing-alg", string(o.SigningAlg),
 	}
-
-	addresses := make(ceilingAddresses, len(o.Kinds))
-	failed := make(chan error, len(o.Kinds))
-	var servers []*fasthttp.Server
-	defer func() {
-		for _, server := range servers {
-			_ = server.Shutdown() // only ever fails to close a listener that the process takes with it
-		}
-	}()
 	for _, kind := range o.Kinds {
-		handler, err := ceilingHandler(kind, key, sign, o, known)
+		args = append(args, "--kind", kind)
+	}
+	var addresses map[string]string
+	p, err := b.start(ctx, child{args: args, spec: o.tokens, cpus: b.serverCPUs}, &addresses)
+	if err != nil {
+		return nil, nil, err
+	}
+	b.onClose(p.kill)
+	for _, kind := range o.Kinds {
+		s := ceilingSubject("ceiling: "+ceilingTitles[kind], kind, addresses[kind], op)
+		s.server = p
+		subjects = append(subjects, s)
+	}
+	return subjects, sizes, nil
+}
+
+// ServeCeilings is the child process for the ceilings. Each has its own port.
+func ServeCeilings(ctx context.Context, o CeilingOptions, in io.Reader, out io.Writer) error {
+	if err := cmp.Or(
+		refuse(len(o.Kinds) == 0, "--kind is missing"),
+		within("--body-bytes", o.BodyBytes, 32, load.MaxResponseBytes/2),
+		within("--token-bytes", o.TokenBytes, 128, maxTokenBytes),
+	); err != nil {
+		return err
+	}
+	if err := json.NewDecoder(io.LimitReader(in, maxSpec)).Decode(&o.tokens); err != nil {
+		return fmt.Errorf("reading the JSON list of tokens: %w", err)
+	}
+	sign, err := ceilingSigner(o.SigningAlg)
+	if err != nil {
+		return err
+	}
+	public := ceilingKey().Public().(ed25519.PublicKey)
+	if o.VerifyKey != "" {
+		if public, err = base64.RawURLEncoding.DecodeString(o.VerifyKey); err != nil || len(public) != ed25519.PublicKeySize {
+			return errors.New("--verify-key is not an Ed25519 public key in base64url")
+		}
+	}
+	handlers := map[string]fasthttp.RequestHandler{
+		ceilingEmpty: o.emptyHandler(sign), ceilingSign: o.signHandler(sign), ceilingVerify: o.verifyHandler(public), ceilingLookup: o.lookupHandler(),
+	}
+	addresses := make(map[string]string)
+	for _, kind := range o.Kinds {
+		if handlers[kind] == nil {
+			return fmt.Errorf("--kind is %q; it must be empty, sign, verify or lookup", kind)
+		}
+		address, stop, err := serveLoopback(handlers[kind])
 		if err != nil {
 			return err
 		}
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return fmt.Errorf("listening for ceiling %s: %w", kind, err)
-		}
-		server := &fasthttp.Server{
-			Handler: handler, ReadTimeout: ceilingTimeout, WriteTimeout: ceilingTimeout,
-			MaxRequestBodySize: ceilingBodyLimit, Concurrency: 2 * MaxConcurrency, CloseOnShutdown: true,
-			Logger: log.New(io.Discard, "", 0), // of connections that broke: the generator counts them
-
-		}
-		servers = append(servers, server)
-		addresses[kind] = listener.Addr().String()
-		go func() { failed <- server.Serve(listener) }()
+		defer stop()
+		addresses[kind] = address
 	}
 	if err := json.NewEncoder(out).Encode(addresses); err != nil {
 		return fmt.Errorf("writing the addresses: %w", err)
 	}
-	return untilEnd(ctx, in, failed)
+	awaitParent(ctx, in)
+	return nil
 }
 
-// cache is what the lookup ceiling holds: the answers to the tokens it knows, by their hash.
-type cache struct {
-	lock    sync.RWMutex
-	answers map[[sha256.Size]byte][]byte
+// ceilingKey is no secret: no node trusts it.
+func ceilingKey() ed25519.PrivateKey {
+	return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{7}, ed25519.SeedSize))
 }
 
-func readTokens(lines *bufio.Scanner, bodyBytes int) (*cache, error) {
-	known := &cache{answers: make(map[[sha256.Size]byte][]byte)}
-	answer := padded(`{"active":true`, bodyBytes)
-	for lines.Scan() && lines.Text() != "" {
-		if len(known.answers) == MaxWarmTokens {
-			return nil, fmt.Errorf("more than %d tokens", MaxWarmTokens)
-		}
-		known.answers[sha256.Sum256(lines.Bytes())] = answer
+// ceilingSigner returns the standard library's fastest way to sign. Its ES256 signatures have a token's length, but not its encoding.
+func ceilingSigner(alg identity.SigningAlg) (func(input []byte) []byte, error) {
+	switch alg {
+	case "", identity.EdDSA:
+		key := ceilingKey()
+		return func(input []byte) []byte { return ed25519.Sign(key, input) }, nil
+	case identity.ES256:
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		return func(input []byte) []byte {
+			digest := sha256.Sum256(input)
+			der, err := ecdsa.SignASN1(rand.Reader, key, digest[:])
+			if err != nil {
+				panic("BUG: a P-256 key does not sign: " + err.Error())
+			}
+			return der[:ed25519.SignatureSize]
+		}, err
 	}
-	if err := lines.Err(); err != nil {
-		return nil, fmt.Errorf("reading tokens: %w", err)
-	}
-	return known, nil
+	return nil, fmt.Errorf("--signing-alg is %q; it must be one of %v", alg, identity.SigningAlgs())
 }
 
-// padded is a JSON object of so many bytes that begins with start.
+// padded completes the start of a JSON object to the size.
 func padded(start string, size int) []byte {
-	const frame = `,"pad":""}`
-	fill := max(0, size-len(start)-len(frame))
+	fill := max(0, size-len(start)-len(`,"pad":""}`))
 	return []byte(start + `,"pad":"` + strings.Repeat("x", fill) + `"}`)
 }
 
-func ceilingHandler(kind Ceiling, key ed25519.PrivateKey, sign func([]byte) []byte, o CeilingOptions, known *cache) (fasthttp.RequestHandler, error) {
-	switch kind {
-	case CeilingEmpty:
-		answer := padded(`{"ok":true`, o.BodyBytes)
-		return func(ctx *fasthttp.RequestCtx) {
-			if string(ctx.Path()) == signRatePath {
-				signRate(ctx, sign, o.TokenBytes)
-				return
-			}
-			ctx.SetContentType("application/json")
-			ctx.SetBody(answer)
-		}, nil
-	case CeilingSign:
-		return signHandler(sign, o), nil
-	case CeilingVerify:
-		return verifyHandler(key, o)
-	case CeilingLookup:
-		return known.handle, nil
-	}
-	return nil, fmt.Errorf("ceiling is %q; there are %v", kind, ceilings())
+// signingInput replaces a token's header and claims.
+func (o *CeilingOptions) signingInput() []byte {
+	return bytes.Repeat([]byte("e"), o.TokenBytes-signaturePart)
 }
 
-// signHandler makes a token the fastest way there is: header and claims are the same bytes each time, so all
-// that remains is to sign them, to spell the signature, and to wrap the token in an answer.
-func signHandler(sign func([]byte) []byte, o CeilingOptions) fasthttp.RequestHandler {
-	input := signingInput(o.TokenBytes)
+// emptyHandler also times bare signatures on request, because this process runs on the measured core.
+func (o *CeilingOptions) emptyHandler(sign func([]byte) []byte) fasthttp.RequestHandler {
+	response, input := padded(`{"ok":true`, o.BodyBytes), o.signingInput()
+	return func(ctx *fasthttp.RequestCtx) {
+		if string(ctx.Path()) == signRatePath {
+			length := time.Duration(ctx.QueryArgs().GetUintOrZero("ms")) * time.Millisecond
+			fmt.Fprint(ctx, rateOf(min(length, longestSignRate), func() { sign(input) }))
+			return
+		}
+		ctx.Success("application/json", response)
+	}
+}
+
+// signHandler signs constant claims, encodes the signature, and wraps the token in a response.
+func (o *CeilingOptions) signHandler(sign func([]byte) []byte) fasthttp.RequestHandler {
 	const before = `{"access_token":"`
-	after := padded(`","token_type":"Bearer"`, o.BodyBytes-len(before)-o.TokenBytes)
+	input, after := o.signingInput(), padded(`","token_type":"Bearer"`, o.BodyBytes-len(before)-o.TokenBytes)
 	return func(ctx *fasthttp.RequestCtx) {
 		signature := sign(input)
 		ctx.SetContentType("application/json")
 		body := ctx.Response.BodyWriter()
-		var spelled [signaturePart]byte
-		spelled[0] = '.'
-		base64.RawURLEncoding.Encode(spelled[1:], signature)
-		// Writes to a response's buffer don't fail.
+		encoded := [signaturePart]byte{'.'}
+		base64.RawURLEncoding.Encode(encoded[1:], signature)
+		// Writes to a response's buffer do not fail.
 		_, _ = io.WriteString(body, before)
 		_, _ = body.Write(input)
-		_, _ = body.Write(spelled[:])
+		_, _ = body.Write(encoded[:])
 		_, _ = body.Write(after)
 	}
 }
 
-// signingInput stands for header and claims of a token of so many bytes.
-func signingInput(tokenBytes int) []byte {
-	return bytes.Repeat([]byte("e"), tokenBytes-signaturePart)
-}
-
-// handle answers as introspection of a known token must: parse the form, as RFC 7662 asks by one, hash the
-// token, look it up.
-func (c *cache) handle(ctx *fasthttp.RequestCtx) {
-	token := ctx.PostArgs().Peek("token")
-	if len(token) == 0 {
-		ctx.SetStatusCode(fasthttp.StatusBadRequest)
-		return
+// lookupHandler does the least for a known token: it parses the form of RFC 7662, hashes the token, and looks it up.
+func (o *CeilingOptions) lookupHandler() fasthttp.RequestHandler {
+	var lock sync.RWMutex // a real cache needs one
+	known, active := make(map[[sha256.Size]byte][]byte), padded(`{"active":true`, o.BodyBytes)
+	for _, token := range o.tokens {
+		known[sha256.Sum256([]byte(token))] = active
 	}
-	hash := sha256.Sum256(token)
-	c.lock.RLock()
-	answer, ok := c.answers[hash]
-	c.lock.RUnlock()
-	if !ok {
-		ctx.SetStatusCode(fasthttp.StatusNotFound)
-		return
-	}
-	ctx.SetContentType("application/json")
-	ctx.SetBody(answer)
-}
-
-// verifyHandler answers as introspection of a token that is not known must: parse the form, and verify the signature.
-func verifyHandler(key ed25519.PrivateKey, o CeilingOptions) (fasthttp.RequestHandler, error) {
-	public := key.Public().(ed25519.PublicKey)
-	if o.VerifyKey != "" {
-		text, err := base64.RawURLEncoding.DecodeString(o.VerifyKey)
-		if err != nil || len(text) != ed25519.PublicKeySize {
-			return nil, fmt.Errorf("the key to verify by is not an Ed25519 public key of %d bytes in base64url", ed25519.PublicKeySize)
+	return func(ctx *fasthttp.RequestCtx) {
+		token := ctx.PostArgs().Peek("token")
+		hash := sha256.Sum256(token)
+		lock.RLock()
+		response, ok := known[hash]
+		lock.RUnlock()
+		switch {
+		case len(token) == 0:
+			ctx.SetStatusCode(fasthttp.StatusBadRequest)
+		case !ok:
+			ctx.SetStatusCode(fasthttp.StatusNotFound)
+		default:
+			ctx.Success("application/json", response)
 		}
-		public = text
 	}
-	answer := padded(`{"active":true`, o.BodyBytes)
+}
+
+// verifyHandler does the least for an unknown token: it parses the form and verifies the signature.
+func (o *CeilingOptions) verifyHandler(public ed25519.PublicKey) fasthttp.RequestHandler {
+	response := padded(`{"active":true`, o.BodyBytes)
 	return func(ctx *fasthttp.RequestCtx) {
 		token := ctx.PostArgs().Peek("token")
 		dot := bytes.LastIndexByte(token, '.')
-		var signature [ed25519.SignatureSize]byte
-		if dot < 0 || len(token)-dot != signaturePart {
+		var buffer [ed25519.SignatureSize]byte
+		switch signature, err := base64.RawURLEncoding.AppendDecode(buffer[:0], token[dot+1:]); {
+		case dot < 0 || err != nil || len(signature) != len(buffer):
 			ctx.SetStatusCode(fasthttp.StatusBadRequest)
-			return
-		}
-		if _, err := base64.RawURLEncoding.Decode(signature[:], token[dot+1:]); err != nil {
-			ctx.SetStatusCode(fasthttp.StatusBadRequest)
-			return
-		}
-		if !ed25519.Verify(public, token[:dot], signature[:]) {
+		case !ed25519.Verify(public, token[:dot], signature):
 			ctx.SetStatusCode(fasthttp.StatusForbidden)
-			return
+		default:
+			ctx.Success("application/json", response)
 		}
-		ctx.SetContentType("application/json")
-		ctx.SetBody(answer)
-	}, nil
+	}
 }
 
-// signRate signs for as long as the query's ms says and answers how many signatures a second that gave. It
-// runs in the ceilings' process because that is the one on the measured core.
-func signRate(ctx *fasthttp.RequestCtx, sign func([]byte) []byte, tokenBytes int) {
-	ms, err := ctx.QueryArgs().GetUint("ms")
-	if err != nil || time.Duration(ms)*time.Millisecond > longestSignRate {
-		ctx.SetStatusCode(fasthttp.StatusBadRequest)
-		return
+// rateOf repeats work for the length and returns the calls per second.
+func rateOf(length time.Duration, work func()) float64 {
+	calls, start := 0, time.Now()
+	for ; calls == 0 || time.Since(start) < length; calls++ {
+		work()
 	}
-	input := signingInput(tokenBytes)
-	const batch = 16 // signatures between looks at the clock
-	signed := 0
-	start := time.Now()
-	elapsed := time.Duration(0)
-	for elapsed < time.Duration(ms)*time.Millisecond {
-		for range batch {
-			sign(input)
-		}
-		signed += batch
-		elapsed = time.Since(start)
-	}
-	ctx.SetBodyString(strconv.FormatFloat(float64(signed)/elapsed.Seconds(), 'f', 1, 64))
+	return float64(calls) / time.Since(start).Seconds()
 }
 
-// errCeilingStart means that the ceilings' process did not say where it listens.
-var errCeilingStart = errors.New("the ceilings' process did not come up")
+// verifyRate times bare Ed25519 verification in this process.
+func verifyRate(tokenBytes int) float64 {
+	key, message := ceilingKey(), make([]byte, tokenBytes)
+	public, signature := key.Public().(ed25519.PublicKey), ed25519.Sign(key, message)
+	return rateOf(200*time.Millisecond, func() { ed25519.Verify(public, message, signature) })
+}
+
+// fetchSignRate times bare signatures in the process of the empty ceiling.
+func fetchSignRate(ctx context.Context, address string, length time.Duration) (float64, error) {
+	body, err := fetch(ctx, fmt.Sprintf("http://%s%s?ms=%d", address, signRatePath, length.Milliseconds()), length)
+	if err != nil {
+		return 0, fmt.Errorf("timing bare signatures: %w", err)
+	}
+	return strconv.ParseFloat(string(body), 64)
+}

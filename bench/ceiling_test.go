@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -14,35 +15,48 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/bench/load"
-	"github.com/deputy-id/deputy/client"
 )
 
-var testSizes = CeilingOptions{Kinds: ceilings(), BodyBytes: 900, TokenBytes: 690}
+var testSizes = CeilingOptions{Kinds: []string{ceilingEmpty, ceilingSign, ceilingVerify, ceilingLookup}, BodyBytes: 900, TokenBytes: 690}
 
-func testCeilings(t *testing.T, tokens ...string) *ceilingServer {
+// testCeilings serves all ceilings, and checks that they end with their input.
+func testCeilings(t *testing.T, tokens ...string) (addresses map[string]string) {
 	t.Helper()
-	s, err := startCeilings(t.Context(), deputy(t), testSizes, tokens, nil, t.Output())
-	require.NoError(t, err)
-	t.Cleanup(s.stop)
-	return s
+	child, parent := net.Pipe()
+	ended := make(chan error, 1)
+	go func() { ended <- ServeCeilings(context.Background(), testSizes, child, child) }()
+	require.NoError(t, json.NewEncoder(parent).Encode(tokens))
+	require.NoError(t, json.NewDecoder(parent).Decode(&addresses))
+	require.Len(t, addresses, len(testSizes.Kinds))
+	t.Cleanup(func() {
+		require.NoError(t, parent.Close())
+		select {
+		case err := <-ended:
+			require.NoError(t, err)
+		case <-time.After(stopTimeout):
+			require.Fail(t, "the ceilings outlived their parent")
+		}
+	})
+	return addresses
 }
 
 func ask(t *testing.T, address string, request []byte) (status int, body []byte) {
 	t.Helper()
-	c, err := load.Dial(t.Context(), address, nil)
-	require.NoError(t, err)
+	c := load.Conn{Node: load.Node{Address: address}, Timeout: 2 * raftApplyTimeout}
 	defer c.Close()
-	require.NoError(t, c.Until(time.Now().Add(10*time.Second)))
-	status, body, err = c.Exchange(request)
+	r, err := c.Do(t.Context(), request)
 	require.NoError(t, err)
-	return status, bytes.Clone(body)
+	return r.Status, r.Body
+}
+
+func introspection(token string) []byte {
+	return assemble(new(load.Call), post(introspectPath, formHeader), "token=", token)
 }
 
 func TestCeilingsAnswerAsManyBytesAsAsked(t *testing.T) {
 	s := testCeilings(t, goodToken())
-	f := fixture{application: client.Credentials{ID: "app", Secret: "secret"}}
-	for kind, address := range s.addresses {
-		status, body := ask(t, address, f.introspectRequest(goodToken()))
+	for kind, address := range s {
+		status, body := ask(t, address, introspection(goodToken()))
 		require.Equal(t, 200, status, kind)
 		require.Len(t, body, testSizes.BodyBytes, kind)
 		require.True(t, json.Valid(body), kind)
@@ -58,7 +72,7 @@ func goodToken() string {
 func TestTheSigningCeilingReallySigns(t *testing.T) {
 	s := testCeilings(t)
 
-	_, body := ask(t, s.addresses[CeilingSign], get("/"))
+	_, body := ask(t, s[ceilingSign], get("/"))
 
 	var answer struct {
 		AccessToken string `json:"access_token"`
@@ -73,53 +87,31 @@ func TestTheSigningCeilingReallySigns(t *testing.T) {
 
 func TestTheLookupCeilingKnowsOnlyItsTokens(t *testing.T) {
 	s := testCeilings(t, "known.1", "known.2")
-	f := fixture{application: client.Credentials{ID: "app", Secret: "secret"}}
 	for token, want := range map[string]int{"known.1": 200, "known.2": 200, "unknown": 404} {
-		status, _ := ask(t, s.addresses[CeilingLookup], f.introspectRequest(token))
+		status, _ := ask(t, s[ceilingLookup], introspection(token))
 		require.Equal(t, want, status, token)
 	}
-	status, _ := ask(t, s.addresses[CeilingLookup], get("/"))
+	status, _ := ask(t, s[ceilingLookup], get("/"))
 	require.Equal(t, 400, status)
 }
 
 func TestTheBareSignatureIsTimed(t *testing.T) {
 	s := testCeilings(t)
-	rate, err := s.signRate(t.Context(), 20*time.Millisecond)
+	rate, err := fetchSignRate(t.Context(), s[ceilingEmpty], 20*time.Millisecond)
 	require.NoError(t, err)
 	require.Greater(t, rate, 100.0)
-}
-
-func TestCeilingsEndWithTheirParent(t *testing.T) {
-	in, parent := io.Pipe()
-	addresses, out := io.Pipe()
-	ended := make(chan error, 1)
-	go func() { ended <- ServeCeilings(context.Background(), testSizes, in, out) }()
-	_, err := io.WriteString(parent, "\n")
-	require.NoError(t, err)
-	var listening ceilingAddresses
-	require.NoError(t, firstLine(addresses, &listening))
-	require.Len(t, listening, len(ceilings()))
-
-	require.NoError(t, parent.Close())
-
-	select {
-	case err := <-ended:
-		require.NoError(t, err)
-	case <-time.After(10 * time.Second):
-		require.Fail(t, "the ceilings outlived their parent")
-	}
 }
 
 func TestCeilingsRefuseWhatTheyCannotDo(t *testing.T) {
 	for name, o := range map[string]CeilingOptions{
 		"no kind":      {BodyBytes: 300, TokenBytes: 690},
-		"unknown kind": {Kinds: []Ceiling{"glass"}, BodyBytes: 300, TokenBytes: 690},
-		"tiny body":    {Kinds: ceilings(), BodyBytes: 3, TokenBytes: 690},
-		"huge body":    {Kinds: ceilings(), BodyBytes: load.MaxResponseBytes, TokenBytes: 690},
-		"tiny token":   {Kinds: ceilings(), BodyBytes: 300, TokenBytes: 10},
+		"unknown kind": {Kinds: []string{"glass"}, BodyBytes: 300, TokenBytes: 690},
+		"tiny body":    {Kinds: testSizes.Kinds, BodyBytes: 3, TokenBytes: 690},
+		"huge body":    {Kinds: testSizes.Kinds, BodyBytes: load.MaxResponseBytes, TokenBytes: 690},
+		"tiny token":   {Kinds: testSizes.Kinds, BodyBytes: 300, TokenBytes: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			require.Error(t, ServeCeilings(t.Context(), o, strings.NewReader("\n"), io.Discard))
+			require.Error(t, ServeCeilings(t.Context(), o, strings.NewReader("[]"), io.Discard))
 		})
 	}
 }
@@ -128,13 +120,12 @@ func rawURL(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
 
 func TestTheVerifyingCeilingReallyVerifies(t *testing.T) {
 	s := testCeilings(t)
-	f := fixture{application: client.Credentials{ID: "app", Secret: "secret"}}
 	good := goodToken()
 	for token, want := range map[string]int{
 		good: 200, "header.claimz" + good[len("header.claims"):]: 403, "header.claims": 400, "": 400,
 		good[:len(good)-3] + "!!!": 400,
 	} {
-		status, _ := ask(t, s.addresses[CeilingVerify], f.introspectRequest(token))
+		status, _ := ask(t, s[ceilingVerify], introspection(token))
 		require.Equal(t, want, status, token)
 	}
 }

@@ -1,10 +1,13 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/deputy-id/deputy/bench/load"
@@ -12,9 +15,15 @@ import (
 	"github.com/deputy-id/deputy/bench/result"
 )
 
-// Drive offers a load and returns what became of it. Where only the cleaning up fails, it returns the result as well as
-// the error.
-func Drive(ctx context.Context, o DriveOptions) (_ *result.Result, err error) {
+const (
+	showEvery = 250 * time.Millisecond
+	maxSteps  = 24
+	// closeEnough ends a search. It is the ratio of the lowest missed rate to the highest met rate.
+	closeEnough = 1.05
+)
+
+// Drive offers one of the DriveWorkloads and returns how the nodes handled it.
+func Drive(ctx context.Context, o DriveOptions) (*result.Result, error) {
 	o.setDefaults()
 	workload, err := workloadNamed(o.Workload)
 	if err != nil {
@@ -23,324 +32,262 @@ func Drive(ctx context.Context, o DriveOptions) (_ *result.Result, err error) {
 	if err := o.validate(workload); err != nil {
 		return nil, err
 	}
-	began := time.Now()
-	d := &drive{DriveOptions: o, workload: workload}
-	defer func() { err = errors.Join(err, d.close()) }()
-	defer o.Progress.Done()
-	if err := d.prepare(ctx); err != nil {
-		return nil, err
+	d := &drive{o: o, workload: workload, fault: workload.fault}
+	if o.Stall > 0 {
+		d.fault = (*drive).stallNode
 	}
-	restore, err := d.ground.cpus.pin()
-	if err != nil {
-		return nil, err
-	}
-	defer restore()
-	if err := d.run(ctx); err != nil {
-		return nil, err
-	}
-	r, err := d.result(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r.Started, r.Seconds = began, time.Since(began).Seconds()
-	return r, nil
+	servers := serverOptions{Host: o.Host, remote: o.Remote, count: o.OwnNodes, folder: o.Folder, secure: o.TLS}
+	return setup{serverOptions: servers, pinned: o.Self && o.Pin}.run(ctx, d.run)
 }
 
-// drive is one run of Drive.
+// drive is the state of one Drive.
 type drive struct {
-	DriveOptions
-	workload  *DriveWorkload
-	ground    *ground
-	fixture   *fixture
-	job       *job
-	generator *load.Generator
-	exchange  result.Exchange
-
+	*testbed
+	o        DriveOptions
+	workload *DriveWorkload
+	plan     load.Plan // the workload adds its operations
+	watcher  *watcher  // of the revoke workload
+	sender   *load.Generator
+	exchange *result.Exchange
+	idle     []*usage
 	warm     *load.Sample
-	sample   *load.Sample
-	timeline timeline
-	steps    []result.Step
-	highest  *float64 // rate that met the SLO
-	limited  string   // why a search ended, where that is the generator's fault
-	before   []scraped
-	after    []scraped
-	further  []result.Subject // that settle has found
-	verified int
+
+	fault  func(*drive, context.Context) error // runs beside the measured load; may be nil
+	began  time.Time
+	events []result.Fault
 }
 
-func (d *drive) prepare(ctx context.Context) (err error) {
-	if d.ground, err = groundOf(ctx, &d.DriveOptions); err != nil {
-		return err
+func (d *drive) run(ctx context.Context, b *testbed) (_ *result.Result, err error) {
+	d.testbed = b
+	d.idle = b.measureIdle(ctx, d.o.shape().Length)
+	d.plan = load.Plan{Nodes: b.nodes, Connections: d.o.Connections, Timeout: d.o.Timeout, LateAfter: d.o.LateAfter, Backlog: d.o.Backlog}
+	if err := d.workload.prepare(d, ctx); err != nil {
+		return nil, err
 	}
-	if d.Connections < len(d.ground.nodes) {
-		return fmt.Errorf("%d connections to %d nodes; there must be one for each at least", d.Connections, len(d.ground.nodes))
+	if d.sender, err = b.generator(d.plan); err != nil {
+		return nil, err
 	}
-	if d.fixture, err = newFixture(ctx, d.ground.api, ""); err != nil {
-		return err
-	}
-	if d.job, err = d.workload.prepare(ctx, d); err != nil {
-		return err
-	}
-	if err := d.probe(ctx); err != nil {
-		return err
-	}
-	plan := load.Plan{Nodes: d.ground.nodes, Operations: d.job.operations, Deal: d.job.deal, Work: d.job.work}
-	if d.generator, err = load.NewGenerator(plan, d.Connections); err != nil {
-		return err
-	}
-	d.generator.SetTimeout(d.Timeout)
-	return nil
-}
-
-// probe makes one exchange of the first operation, so that a refusal is found before it is measured, and the sizes are
-// known. What may be used only once is not used up by it.
-func (d *drive) probe(ctx context.Context) error {
-	node := d.ground.nodes[0]
-	c, err := load.Dial(ctx, node.Address, node.TLS)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if d.workload.Once {
-		return nil
-	}
-	if err := c.Until(time.Now().Add(d.Timeout)); err != nil {
-		return err
-	}
-	var call load.Call
-	work := d.job.work(0, 0)
-	work.Next(&call)
-	status, body, err := c.Exchange(call.Request)
-	if err != nil {
-		return fmt.Errorf("asking %s for the first time: %w", node.Address, err)
-	}
-	if failure := work.Judge(&call, status, body); failure != "" {
-		return fmt.Errorf("asking %s for the first time: %s: it answered %d %.300s", node.Address, failure, status, body)
-	}
-	d.exchange = result.Exchange{Request: len(call.Request), Response: c.ResponseBytes(), Body: len(body), Token: d.job.token}
-	if token := tokenIn(body); token != nil {
-		d.exchange.Token = len(token)
-	}
-	return nil
-}
-
-func (d *drive) run(ctx context.Context) (err error) {
-	if d.beforeLoad != nil {
-		d.beforeLoad()
-	}
-	if d.WarmUp > 0 {
-		if d.warm, err = d.offer(ctx, "warm-up", d.warmUpShape()); err != nil {
-			return err
+	if !d.workload.once { // a probe would use up a token
+		if d.exchange, err = b.probe(ctx, d.plan.Operations[0]); err != nil {
+			return nil, err
 		}
 	}
-	d.job.evidence.forget()
-	d.before = scrapeAll(ctx, d.ground.ops)
-	if d.Search {
-		err = d.search(ctx)
-	} else {
-		err = d.measure(ctx)
+	if d.o.beforeLoad != nil {
+		d.o.beforeLoad()
 	}
-	if err != nil {
-		return err
+	if d.o.WarmUp > 0 {
+		if d.warm, err = d.offer(ctx, "warm-up", d.o.warmUpShape()); err != nil {
+			return nil, err
+		}
 	}
-	d.after = scrapeAll(ctx, d.ground.ops)
-	return d.settle(ctx)
+	if d.o.Search {
+		return d.search(ctx)
+	}
+	r, _, err := d.measure(ctx, "measuring", d.o.shape())
+	return r, err
 }
 
-// measure offers the load of the measured time, with its faults beside it.
-func (d *drive) measure(ctx context.Context) (err error) {
-	faults := d.job.faults
-	if d.Stall > 0 {
-		faults = d.stallOne
-	}
-	ended := make(chan error, 1)
-	lasting, cancel := context.WithCancel(ctx)
-	defer cancel()
-	d.timeline.start, d.timeline.tell = time.Now(), d.Progress.Event
-	if faults != nil {
-		go func() { ended <- faults(lasting, &d.timeline) }()
-	} else {
-		ended <- nil
-	}
-	d.sample, err = d.offer(ctx, "measuring", d.shape())
-	cancel()
-	return errors.Join(err, <-ended)
-}
-
-// offer runs the generator once.
+// offer runs the generator once and shows its progress.
 func (d *drive) offer(ctx context.Context, phase string, shape load.Shape) (*load.Sample, error) {
-	sample := load.NewSample(len(d.job.operations))
-	length := shape.Length
-	if d.Closed && phase != "warm-up" {
-		length = d.Duration
+	if d.Progress != nil {
+		defer background(ctx, func(ctx context.Context) { d.show(ctx, phase, shape) })()
 	}
-	sample.WithSeries(length)
-	watching, cancel := context.WithCancel(ctx)
-	watched := make(chan struct{})
-	go func() { defer close(watched); d.show(watching, phase, shape, length, sample) }()
-	defer func() { cancel(); <-watched }()
-	if d.Closed {
-		return sample, d.generator.FillClosed(ctx, length, sample)
+	if d.o.Closed {
+		return d.sender.RunClosed(ctx, shape.Length)
 	}
-	return sample, d.generator.FillOpen(ctx, load.OpenOptions{Shape: shape, LateAfter: d.LateAfter, Backlog: d.Backlog}, sample)
+	return d.sender.RunOpen(ctx, shape)
 }
 
-// showEvery is how often progress is looked at.
-const showEvery = 250 * time.Millisecond
-
-// show tells how the run stands until ctx ends.
-func (d *drive) show(ctx context.Context, phase string, shape load.Shape, length time.Duration, sample *load.Sample) {
-	if d.Progress == nil {
-		return
+// background runs work in a goroutine. The returned function cancels it and waits for it.
+func background(ctx context.Context, work func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var group sync.WaitGroup
+	group.Go(func() { work(ctx) })
+	return func() {
+		cancel()
+		group.Wait()
 	}
+}
+
+func (d *drive) show(ctx context.Context, phase string, shape load.Shape) {
 	start := time.Now()
-	var last load.Progress
-	then, cpu := start, load.SelfCPU()
-	for pauseFor(ctx, showEvery) == nil {
-		p, now, used := sample.Progress(), time.Now(), load.SelfCPU()
-		since := now.Sub(then).Seconds()
+	then, cpu, completed := start, load.SelfCPU(), int64(0)
+	for load.Pause(ctx, showEvery) == nil {
+		counts, now, used := d.sender.Progress(), time.Now(), load.SelfCPU()
+		period := load.Sample{Elapsed: now.Sub(then), GeneratorCPU: used - cpu}
 		tick := report.Tick{
-			Phase: phase, Subject: d.Workload, Elapsed: now.Sub(start), Total: length,
-			Rate: float64(p.Succeeded-last.Succeeded) / since, Errors: p.Failed, Skipped: p.Skipped,
-			Generator: (used - cpu).Seconds() / since / float64(generatorCPUs()),
+			Phase: phase, Subject: d.o.Workload, Elapsed: now.Sub(start), Total: shape.Length, Errors: counts.Failed, Skipped: counts.Skipped,
+			Rate: float64(counts.Completed-completed) / period.Elapsed.Seconds(), Generator: period.GeneratorShare(),
 		}
-		if !d.Closed {
-			tick.Offered = float64(p.Offered-last.Offered) / since
+		if !d.o.Closed {
+			tick.Offered = shape.From + (shape.To-shape.From)*min(1, tick.Elapsed.Seconds()/shape.Length.Seconds())
 		}
 		d.Progress.Show(tick)
-		last, then, cpu = p, now, used
+		then, cpu, completed = now, used, counts.Completed
 	}
 }
 
-// settle lets what goes on end, and verifies what was kept.
-func (d *drive) settle(ctx context.Context) (err error) {
-	if d.job.settle != nil {
-		if d.further, err = d.job.settle(ctx); err != nil {
-			return err
+// measure offers one load. Every figure of its result, including the nodes' costs, covers only that load.
+func (d *drive) measure(ctx context.Context, phase string, shape load.Shape) (*result.Result, *load.Sample, error) {
+	d.evidence = new(evidence)
+	before := d.scrape(ctx)
+	d.began = time.Now()
+	var faultErr error
+	stopFault := background(ctx, func(ctx context.Context) {
+		if d.fault == nil {
+			return
 		}
+		if err := d.fault(d, ctx); !errors.Is(err, context.Canceled) { // the end of the load cancels it
+			faultErr = err
+		}
+	})
+	sample, err := d.offer(ctx, phase, shape)
+	stopFault()
+	if sample == nil || faultErr != nil {
+		return nil, nil, errors.Join(err, faultErr)
 	}
-	judge, err := newTokenJudge(ctx, d.ground.api)
-	if err != nil {
-		return fmt.Errorf("verifying what was answered: %w", err)
+	used := d.usageSince(ctx, before)
+	verified, verifyErr := d.verifyEvidence(context.WithoutCancel(ctx), sample)
+
+	r := d.describe(sample, shape)
+	r.Nodes = nodeCosts(d.idle, used)
+	if len(used) >= len(d.nodes) {
+		addCost(cmp.Or(r.Total, &r.Subjects[0]), d.idle, used)
 	}
-	d.verified = d.job.evidence.judge(judge, d.job.expected, d.sample)
-	return nil
+	if d.watcher != nil {
+		r.Subjects = append(r.Subjects, d.watcher.finish())
+	}
+	d.judge(r, sample)
+	if verifyErr != nil {
+		r.Verdict.Reasons = append(r.Verdict.Reasons, "the responses could not be verified: "+verifyErr.Error())
+	}
+	if verified > 0 {
+		note(r, "%d responses from the whole run were verified afterwards: their signatures with the published keys, and their claims against the requests", verified)
+	}
+	if len(r.Nodes) < len(d.Ops) {
+		note(r, "the metrics of some nodes could not be read")
+	}
+	return r, sample, err
 }
 
-func (d *drive) close() error {
-	if d.generator != nil {
-		d.generator.Close()
-	}
-	if d.job != nil && d.job.stop != nil {
-		d.job.stop()
-	}
-	var err error
-	if d.ground == nil {
-		return nil
-	}
-	if d.fixture != nil && d.ground.own == nil && d.ground.self == nil {
-		err = d.fixture.remove(context.Background()) // bounded by itself; also after an interrupt
-	}
-	return errors.Join(err, d.ground.close())
-}
-
-func (d *drive) result(ctx context.Context) (*result.Result, error) {
+// describe converts a sample into a result with one subject per operation.
+func (d *drive) describe(sample *load.Sample, shape load.Shape) *result.Result {
+	share := sample.GeneratorShare()
 	r := &result.Result{
-		Command: d.Command, Environment: environmentOf(), Workload: d.workload.Name, About: d.workload.About,
-		Load: d.loadOf(), Exchange: &d.exchange, Nodes: nodesOf(d.before, d.after), Faults: d.timeline.events,
+		Workload: d.workload.Name, About: d.workload.About, Exchange: d.exchange, Faults: d.events,
+		Load:      result.Load{Model: result.Closed, Connections: d.o.Connections, Seconds: shape.Length.Seconds(), WarmUp: d.o.WarmUp.Seconds()},
+		Generator: &result.Generator{CPU: share, Bound: share >= busy},
 	}
-	if d.exchange.Request == 0 {
-		r.Exchange = nil
+	if d.o.Closed {
+		note(r, "closed loop: the %d connections wait for their responses, so the latencies hide how a stall delays other clients", d.o.Connections)
+	} else {
+		r.Load.Model, r.Load.Arrival = result.Open, "constant"
+		r.Load.Rate, r.Load.LateAfter = shape.To, float64(d.o.LateAfter.Microseconds())
 	}
-	r.Environment.ServerCPUs, r.Environment.GeneratorCPUs, r.Environment.Pinned = d.ground.cpus.server, d.ground.cpus.generator, d.ground.cpus.pinned()
-	if d.ground.own != nil {
-		fsync, err := MeasureFsync(d.ground.own.dir, "data folders of the run's own nodes")
-		if err != nil {
-			return nil, err
-		}
-		r.Environment.Fsync = fsync
+	if shape.From != shape.To {
+		r.Load.From = shape.From
 	}
-	share := d.sample.GeneratorCPU.Seconds() / d.sample.Elapsed.Seconds() / float64(generatorCPUs())
-	r.Generator = &result.Generator{CPU: share, Bound: share >= starved}
-	for i := range d.sample.Operations {
-		s, err := subjectOf(d.job.operations[i], result.RoleMeasured, &d.sample.Operations[i], d.sample.Elapsed.Seconds())
-		if err != nil {
-			return nil, err
-		}
-		if d.warm != nil {
-			s.WarmUp = warmUpOf(&d.warm.Operations[i], d.warm.Elapsed.Seconds())
-		}
+	total := sample.Total()
+	r.ByNode = total.ByNode(sample.Elapsed)
+	if len(sample.Operations) > 1 {
+		r.Total = new(total.Subject(sample.Elapsed))
+	}
+	for i, t := range sample.Operations {
+		s := t.Subject(sample.Elapsed)
 		s.Generate, s.Bound = &share, r.Generator.Bound
+		if d.warm != nil {
+			s.WarmUp = d.warm.Operations[i].WarmUp(d.warm.Elapsed)
+		}
+		if t.Skipped > t.Missed {
+			note(r, "%s: %d requests were never sent, because their node's share of --backlog was full or the run ended", t.Name, t.Skipped-t.Missed)
+		}
 		r.Subjects = append(r.Subjects, s)
 	}
-	if len(r.Subjects) == 1 {
-		costOf(&r.Subjects[0], r.Nodes, len(d.ground.ops))
-	}
-	r.Subjects = append(r.Subjects, d.further...)
-	if d.SLO != nil {
-		r.SLO = d.sloOf()
-	}
-	d.judge(r, share)
-	return r, ctx.Err()
+	return r
 }
 
-// costOf is what the only operation of a run cost its servers, where all of them have told.
-func costOf(s *result.Subject, nodes []result.Node, servers int) {
-	if len(nodes) == 0 || len(nodes) < servers || s.Counts.Completed == 0 {
-		return
+// judge fills in the verdict and the SLO. A run with too many failures is invalid and meets no SLO.
+func (d *drive) judge(r *result.Result, sample *load.Sample) {
+	failures := excessFailures(r.Subjects, d.allowedErrors())
+	r.Verdict.Reasons = append(failures, generatorFaults(sample, d.o.MaxLag)...)
+	if d.o.SLO != nil {
+		r.SLO = d.o.SLO.Evaluate(sample)
+		r.SLO.Met = r.SLO.Met && len(failures) == 0
 	}
-	var cpu, allocs float64
-	for i := range nodes {
-		cpu += nodes[i].CPU
-		if nodes[i].AllocsPer != nil {
-			allocs += *nodes[i].AllocsPer * float64(nodes[i].Requests)
+}
+
+// allowedErrors is the share of requests that a valid run may lose. An SLO on errors can raise it.
+func (d *drive) allowedErrors() float64 {
+	allowed := maxErrorShare
+	if d.fault != nil {
+		allowed = maxFaultErrorShare
+	}
+	for _, o := range cmp.Or(d.o.SLO, new(load.SLO)).Objectives {
+		if o.Measure == load.MeasureErrors {
+			allowed = max(allowed, o.Limit)
 		}
 	}
-	cpu, allocs = cpu*1e6/float64(s.Counts.Completed), allocs/float64(s.Counts.Completed)
-	s.CPUPer, s.Allocs = &cpu, &allocs
+	return allowed
 }
 
-func (d *drive) loadOf() result.Load {
-	l := result.Load{Model: result.Closed, Connections: d.Connections, Seconds: d.length().Seconds(), WarmUp: d.WarmUp.Seconds()}
-	if d.Closed {
-		return l
-	}
-	shape := d.shape()
-	l.Model, l.Rate, l.Arrival, l.LateAfter = result.Open, shape.To, "constant", float64(d.LateAfter.Microseconds())
-	if shape.From != shape.To {
-		l.From = shape.From
-	}
-	if d.Search {
-		l.Steps, l.Seconds = d.steps, d.Step.Seconds()
-		if d.highest != nil {
-			l.Rate = *d.highest
+// search finds the highest rate that meets the SLO. It doubles or halves the rate until the outcome changes, and then
+// bisects. It returns the result of the best step, or of the first if none met the SLO.
+func (d *drive) search(ctx context.Context) (best *result.Result, err error) {
+	var steps []result.Step
+	var met, missed result.Step // the highest and the lowest
+	for rate := d.o.Rate; len(steps) < cmp.Or(d.o.maxSteps, maxSteps); {
+		r, sample, stepErr := d.measure(ctx, fmt.Sprintf("step %d", len(steps)+1), load.Constant(rate, d.o.Step))
+		if best, err = cmp.Or(best, r), stepErr; err != nil {
+			break
+		}
+		step := d.stepOf(r, sample)
+		steps = append(steps, step)
+		if slices.ContainsFunc(r.Subjects, func(s result.Subject) bool { return s.Wrong() > 0 }) {
+			best = r // a better step must not hide wrong responses
+			break
+		}
+		if step.Met && step.Valid {
+			met, best, r.SLO.Highest = step, r, new(rate)
+		} else {
+			missed = step
+		}
+		rate = (met.Rate + missed.Rate) / 2
+		if missed.Rate == 0 {
+			rate = 2 * met.Rate
+		}
+		if rate < 1 || rate > load.MaxRate || missed.Rate > 0 && missed.Rate <= closeEnough*met.Rate {
+			break
 		}
 	}
-	return l
+	if best == nil {
+		return nil, err
+	}
+	best.Load.Steps = steps
+	if missed.Rate > 0 && !missed.Valid {
+		best.Verdict.Reasons = append(best.Verdict.Reasons,
+			fmt.Sprintf("the search ended at %.0f/s, and the servers may do more: %s", missed.Rate, missed.Reason))
+	}
+	return best, err
 }
 
-// judge says whether the figures may be believed, and what to know besides.
-func (d *drive) judge(r *result.Result, share float64) {
-	r.Verdict.Reasons = invalid(d.sample, share, d.MaxLag)
-	if d.limited != "" {
-		r.Verdict.Reasons = append(r.Verdict.Reasons, d.limited)
+// stepOf summarizes one step. Failures make it a miss; only the generator's faults make it invalid.
+func (d *drive) stepOf(r *result.Result, sample *load.Sample) result.Step {
+	total := sample.Total()
+	s := total.Subject(sample.Elapsed)
+	reasons := slices.Clone(r.Verdict.Reasons)
+	for _, o := range r.SLO.Objectives {
+		if !o.Met {
+			reasons = append(reasons, o.Text)
+		}
 	}
-	r.Verdict.Valid = len(r.Verdict.Reasons) == 0
-	note := func(format string, args ...any) { r.Notes = append(r.Notes, fmt.Sprintf(format, args...)) }
-	if d.verified > 0 {
-		note("%d answers, drawn from the whole run, were verified afterwards: signatures by the published keys, and what tokens and introspection say against what was asked for", d.verified)
+	step := result.Step{
+		Rate: r.Load.Rate, Seconds: s.Seconds, Completed: s.Rate, ErrorRate: total.ErrorShare(), Latency: *s.Latency,
+		Met: r.SLO.Met, Valid: len(generatorFaults(sample, d.o.MaxLag)) == 0, Reason: strings.Join(reasons, "; "),
 	}
-	total := d.sample.Total()
-	if total.Skipped > total.Missed {
-		note("%d requests were never sent, as those that waited for their node already were its share of the %d that may wait", total.Skipped-total.Missed, d.Backlog)
+	outcome := "met"
+	if step.Reason != "" {
+		outcome = "missed: " + step.Reason
 	}
-	if d.Closed {
-		note("closed loop: latencies are those under %d connections that wait for their answers, and hide what a server that stalls does to others", d.Connections)
-	}
-	if (d.ground.self != nil && !d.ground.cpus.pinned()) || d.ground.own != nil {
-		note("servers and generator share the CPUs")
-	}
-	if len(d.ground.ops) > 0 && slices.ContainsFunc(d.after, func(s scraped) bool { return s.err != nil }) {
-		note("some nodes did not tell their metrics when the load was over")
-	}
+	d.Progress.Event("%.0f/s: errors %s, p99 %s: %s", step.Rate, report.Percent(step.ErrorRate), report.Latency(step.Latency.P99), outcome)
+	return step
 }

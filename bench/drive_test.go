@@ -2,6 +2,8 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
+	"fmt"
 	"runtime"
 	"strings"
 	"sync"
@@ -13,6 +15,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/deputy-id/deputy/bench/load"
+	"github.com/deputy-id/deputy/bench/report"
 	"github.com/deputy-id/deputy/bench/result"
 	"github.com/deputy-id/deputy/client"
 )
@@ -21,8 +24,8 @@ import (
 func onItsOwn(t *testing.T, workload string, change func(*DriveOptions)) *result.Result {
 	t.Helper()
 	o := DriveOptions{
-		Workload: workload, Self: true, Binary: deputy(t), Rate: 200, Duration: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond,
-		Connections: 8, Stderr: t.Output(),
+		Workload: workload, Self: true, Host: host(t), Rate: 200, Duration: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond,
+		Connections: 8,
 	}
 	if change != nil {
 		change(&o)
@@ -34,22 +37,14 @@ func onItsOwn(t *testing.T, workload string, change func(*DriveOptions)) *result
 }
 
 func TestEveryWorkloadIsAnsweredAsItShould(t *testing.T) {
-	nodes, err := startOwnCluster(t.Context(), ownClusterOptions{binary: deputy(t), parent: t.TempDir(), nodes: 2})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, nodes.close()) }()
-	api, err := nodes.client()
-	require.NoError(t, err)
-	var ops []string
-	for _, n := range nodes.live() {
-		ops = append(ops, n.address.Ops)
-	}
+	nodes := testServers(t, 2)
 	for _, w := range DriveWorkloads() {
-		if w.Own {
+		if w.fault != nil {
 			continue
 		}
 		t.Run(w.Name, func(t *testing.T) {
 			r := onItsOwn(t, w.Name, func(o *DriveOptions) {
-				o.Self, o.Client, o.Token, o.Ops = false, api, nodes.token, ops
+				o.Self, o.Remote = false, nodes.Remote
 				o.Tokens, o.RevokeEvery, o.PerMint, o.Fenced = 40, 2, 3, true
 			})
 			for _, s := range r.Subjects {
@@ -58,6 +53,12 @@ func TestEveryWorkloadIsAnsweredAsItShould(t *testing.T) {
 				require.Zero(t, s.Counts.Skipped, s.Name)
 				require.Positive(t, s.Latency.P50, s.Name)
 			}
+			requireNothingLeft(t, nodes)
+			total := cmp.Or(r.Total, &r.Subjects[0])
+			require.EqualValues(t, 100, total.Counts.Completed, "the summary covers every operation")
+			require.NotNil(t, total.Allocs)
+			require.Len(t, r.ByNode, 2)
+			require.EqualValues(t, 100, r.ByNode[0].Latency.Count+r.ByNode[1].Latency.Count)
 			require.Len(t, r.Nodes, 2)
 			for _, n := range r.Nodes {
 				require.Positive(t, n.Requests, n.Name)
@@ -73,7 +74,7 @@ func TestTheMeasuredTimeIsCountedAndTheWarmUpOnlyShown(t *testing.T) {
 	require.EqualValues(t, 100, s.Counts.Offered)
 	require.EqualValues(t, 20, s.WarmUp.Completed)
 	require.Equal(t, result.Open, r.Load.Model)
-	require.Contains(t, strings.Join(r.Notes, "\n"), "answers, drawn from the whole run, were verified")
+	require.Contains(t, strings.Join(r.Notes, "\n"), "responses from the whole run were verified")
 }
 
 func TestAClosedRunSaysSo(t *testing.T) {
@@ -89,7 +90,7 @@ func TestAStallOfOneNodeShowsInTheTailOfAnOpenLoad(t *testing.T) {
 	t.Parallel()
 	const stall = 200 * time.Millisecond
 	r, err := Drive(t.Context(), DriveOptions{
-		Workload: "mint", OwnNodes: 3, TLS: true, Folder: t.TempDir(), Binary: deputy(t), Rate: 300, Duration: time.Second,
+		Workload: "mint", OwnNodes: 3, TLS: true, Folder: t.TempDir(), Host: host(t), Rate: 300, Duration: time.Second,
 		WarmUp: 200 * time.Millisecond, Connections: 6, Stall: stall,
 	})
 	require.NoError(t, err)
@@ -100,6 +101,8 @@ func TestAStallOfOneNodeShowsInTheTailOfAnOpenLoad(t *testing.T) {
 	require.GreaterOrEqual(t, s.Latency.P999, float64((stall - 20*time.Millisecond).Microseconds()))
 	require.GreaterOrEqual(t, s.Latency.P99, float64((stall / 2).Microseconds()))
 	require.Len(t, r.Faults, 1)
+	require.Equal(t, r.Faults[0].Node, r.ByNode[2].Name)
+	require.GreaterOrEqual(t, r.ByNode[2].Latency.P99, float64((stall / 2).Microseconds()))
 	require.Equal(t, result.FaultStalled, r.Faults[0].What)
 	require.GreaterOrEqual(t, *r.Faults[0].End-r.Faults[0].T, stall.Seconds())
 	require.Len(t, r.Nodes, 3)
@@ -109,7 +112,7 @@ func TestAStallOfOneNodeShowsInTheTailOfAnOpenLoad(t *testing.T) {
 func TestAFailoverIsOnTheTimeline(t *testing.T) {
 	t.Parallel()
 	r, err := Drive(t.Context(), DriveOptions{
-		Workload: "failover", OwnNodes: 3, Folder: t.TempDir(), Binary: deputy(t), Rate: 90, Duration: 3 * time.Second,
+		Workload: "failover", OwnNodes: 3, Folder: t.TempDir(), Host: host(t), Rate: 90, Duration: 3 * time.Second,
 		WarmUp: 100 * time.Millisecond, Connections: 9, FaultAfter: 500 * time.Millisecond,
 	})
 	require.NoError(t, err)
@@ -156,38 +159,29 @@ func TestAGeneratorWithoutCPUMakesTheRunInvalid(t *testing.T) {
 	require.Contains(t, strings.Join(r.Verdict.Reasons, "\n"), "generator")
 }
 
-func TestARunIsInvalidOnlyWhereTheGeneratorWasAtFault(t *testing.T) {
+func TestARunIsInvalidIfTheGeneratorWasAtFault(t *testing.T) {
 	sample := func(lag time.Duration, missed, skipped int64) *load.Sample {
-		s := load.NewSample(1)
-		s.Operations[0].Lag = load.NewHistogram()
-		for range 100 {
-			load.Add(s.Operations[0].Lag, lag)
-		}
-		s.Operations[0].Missed, s.Operations[0].Skipped = missed, skipped
-		return s
-	}
-	looped := func(busiest time.Duration) *load.Sample {
-		s := sample(time.Millisecond, 0, 0)
-		s.Elapsed, s.Busiest = time.Second, busiest
-		return s
+		tally := load.NewTally("")
+		tally.Missed, tally.Skipped, tally.Lag = missed, skipped, load.NewTally("").Latency
+		require.NoError(t, tally.Lag.RecordValue(int64(lag)))
+		return &load.Sample{Operations: []*load.Tally{tally}, Elapsed: time.Second}
 	}
 	for name, c := range map[string]struct {
 		sample *load.Sample
 		share  float64
 		want   string // "" is valid
 	}{
-		"well":                {sample(time.Millisecond, 0, 0), 0.5, ""},
-		"a node was full":     {sample(time.Millisecond, 0, 9), 0.5, ""},
-		"no CPU left":         {sample(time.Millisecond, 0, 0), 0.91, "91 % of its CPUs"},
-		"late by itself":      {sample(3*time.Millisecond, 0, 0), 0.5, "p99 of the lag is 3ms"},
-		"skipped by itself":   {sample(time.Millisecond, 2, 9), 0.5, "skipped 2 requests"},
-		"a loop had no pause": {looped(930 * time.Millisecond), 0.5, "something to do for 93 %"},
-		"a loop had pauses":   {looped(500 * time.Millisecond), 0.5, ""},
-		"closed, no CPU":      {load.NewSample(1), 0.95, "95 %"},
-		"closed, and enough":  {load.NewSample(1), 0.8, ""},
+		"well":               {sample(time.Millisecond, 0, 0), 0.5, ""},
+		"a node was full":    {sample(time.Millisecond, 0, 9), 0.5, ""},
+		"no CPU left":        {sample(time.Millisecond, 0, 0), 0.91, "91 % of its CPUs"},
+		"late by itself":     {sample(3*time.Millisecond, 0, 0), 0.5, "p99 of the lag is 3ms"},
+		"skipped by itself":  {sample(time.Millisecond, 2, 9), 0.5, "skipped 2 requests"},
+		"closed, no CPU":     {&load.Sample{Elapsed: time.Second}, 0.95, "95 %"},
+		"closed, and enough": {&load.Sample{Elapsed: time.Second}, 0.8, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			reasons := strings.Join(invalid(c.sample, c.share, 2*time.Millisecond), "\n")
+			c.sample.GeneratorCPU = time.Duration(c.share * float64(runtime.GOMAXPROCS(0)) * float64(time.Second))
+			reasons := strings.Join(generatorFaults(c.sample, 2*time.Millisecond), "\n")
 			if c.want == "" {
 				require.Empty(t, reasons)
 				return
@@ -197,38 +191,18 @@ func TestARunIsInvalidOnlyWhereTheGeneratorWasAtFault(t *testing.T) {
 	}
 }
 
-// liar passes requests on to a real server and, once it has begun, changes what that answers.
-type liar struct {
-	to    *fasthttp.HostClient
-	began atomic.Bool
-	lie   func(path string, request, answer []byte) []byte
-}
-
-func (l *liar) handle(ctx *fasthttp.RequestCtx) {
-	path, request := string(ctx.Path()), bytes.Clone(ctx.Request.Body())
-	if err := l.to.Do(&ctx.Request, &ctx.Response); err != nil {
-		ctx.SetStatusCode(fasthttp.StatusBadGateway)
-		return
-	}
-	if l.began.Load() {
-		ctx.Response.SetBody(l.lie(path, request, bytes.Clone(ctx.Response.Body())))
-	}
-}
-
 // lied drives a workload against a server whose answers are changed from the warm-up on.
 func lied(t *testing.T, workload string, lie func(path string, request, answer []byte) []byte) *result.Result {
 	t.Helper()
-	p, err := start(t.Context(), deputy(t), []string{"bench", "self-server"}, nil, nil, t.Output())
-	require.NoError(t, err)
-	t.Cleanup(p.stop)
-	var address selfAddress
-	require.NoError(t, firstLine(p.stdout, &address))
-	l := &liar{to: &fasthttp.HostClient{Addr: hostOf(address.Public)}, lie: lie}
-	api, err := client.New(client.Options{Addresses: []string{"http://" + serve(t, l.handle)}, Token: address.Token})
-	require.NoError(t, err)
+	var began atomic.Bool
+	remote := proxied(t, testServers(t, 0), func(ctx *fasthttp.RequestCtx) {
+		if began.Load() {
+			ctx.SetBody(lie(string(ctx.Path()), ctx.Request.Body(), bytes.Clone(ctx.Response.Body())))
+		}
+	})
 	r, err := Drive(t.Context(), DriveOptions{
-		Workload: workload, Client: api, Token: address.Token, Binary: deputy(t), Rate: 500, Duration: time.Second, WarmUp: 200 * time.Millisecond,
-		Connections: 4, Fenced: true, PerMint: 2, RevokeEvery: 1, beforeLoad: func() { l.began.Store(true) },
+		Workload: workload, Remote: remote, Host: host(t), Rate: 500, Duration: time.Second, WarmUp: 200 * time.Millisecond,
+		Connections: 4, Fenced: true, PerMint: 2, RevokeEvery: 1, beforeLoad: func() { began.Store(true) },
 	})
 	require.NoError(t, err)
 	require.NoError(t, r.Check())
@@ -258,10 +232,10 @@ func TestABadSignatureIsAWrongAnswer(t *testing.T) {
 
 func TestAClaimThatWasNotAskedForIsAWrongAnswer(t *testing.T) {
 	t.Parallel()
-	minted := lied(t, "mint", changed(`"scope":"bench.tickets.assign bench.tickets.read"`, `"scope":"bench.tickets.read"`))
+	minted := lied(t, "mint", changed(`.tickets.assign`, `.tickets.delete`))
 	require.Positive(t, minted.Subjects[0].Errors[result.ErrorClaimsDiffer], minted.Subjects[0].Errors)
 
-	introspected := lied(t, "introspect", changed(`"sub":"bench-agent"`, `"sub":"bench-other"`))
+	introspected := lied(t, "introspect", changed(`"sub":"bench-`, `"sub":"other-`))
 	require.Positive(t, introspected.Subjects[0].Errors[result.ErrorClaimsDiffer], introspected.Subjects[0].Errors)
 }
 
@@ -328,31 +302,31 @@ func TestTheHighestRateIsFoundInStepsThatAreShown(t *testing.T) {
 func TestDriveOptionsAreCheckedBeforeAnythingStarts(t *testing.T) {
 	slo, err := load.ParseSLO("p99<2ms")
 	require.NoError(t, err)
-	good := DriveOptions{Workload: "mint", Self: true, Binary: "deputy"}
+	good := DriveOptions{Workload: "mint", Self: true, Host: Host{Binary: "deputy"}}
 	for want, spoil := range map[string]func(*DriveOptions){
-		"must be one of mint,":      func(o *DriveOptions) { o.Workload = "everything" },
-		"exactly one place":         func(o *DriveOptions) { o.OwnNodes = 3 },
-		"exactly one place to load": func(o *DriveOptions) { o.Self = false },
-		"--cluster 3":               func(o *DriveOptions) { o.Workload = "failover" },
-		"it must have 1 to":         func(o *DriveOptions) { o.Self, o.OwnNodes = false, -1 },
-		"a rate only":               func(o *DriveOptions) { o.Workload, o.Closed = "introspect-cold", true },
-		"closed load has no rate":   func(o *DriveOptions) { o.Closed, o.Search = true, true },
-		"needs an SLO":              func(o *DriveOptions) { o.Search = true },
-		"no ramp": func(o *DriveOptions) {
+		"must be one of mint,":    func(o *DriveOptions) { o.Workload = "everything" },
+		"exactly one of":          func(o *DriveOptions) { o.OwnNodes = 3 },
+		"--self and --cluster":    func(o *DriveOptions) { o.Self = false },
+		"--cluster 3":             func(o *DriveOptions) { o.Workload = "failover" },
+		"--cluster is -1":         func(o *DriveOptions) { o.Self, o.OwnNodes = false, -1 },
+		"needs --rate":            func(o *DriveOptions) { o.Workload, o.Closed = "introspect-cold", true },
+		"closed load has no rate": func(o *DriveOptions) { o.Closed, o.Search = true, true },
+		"needs --slo":             func(o *DriveOptions) { o.Search = true },
+		"not work with --ramp": func(o *DriveOptions) {
 			o.Search, o.SLO, o.Ramp = true, slo, &load.Shape{From: 1, To: 2, Length: time.Second}
 		},
-		"needs two nodes at least":       func(o *DriveOptions) { o.Workload, o.Binary = "introspect-cold", deputy(t) },
-		"rate is -1":                     func(o *DriveOptions) { o.Rate = -1 },
-		"connections is -1":              func(o *DriveOptions) { o.Connections = -1 },
-		"as its tokens end":              func(o *DriveOptions) { o.Duration = time.Hour },
-		"exponent of the mix is 0.5":     func(o *DriveOptions) { o.Zipf = 0.5 },
-		"batch is 101":                   func(o *DriveOptions) { o.Batch = 101 },
-		"backlog is -1":                  func(o *DriveOptions) { o.Backlog = -1 },
-		"path of the deputy binary":      func(o *DriveOptions) { o.Binary = "" },
-		"is given a certificate":         func(o *DriveOptions) { o.TLS = true },
-		"admin is missing":               func(o *DriveOptions) { o.Self, o.Client = false, testClient(t, "http://127.0.0.1:1") },
-		"stall is -1s":                   func(o *DriveOptions) { o.Stall = -time.Second },
-		"timeout is 2m0s; it must be at": func(o *DriveOptions) { o.Timeout = 2 * time.Minute },
+		"needs at least two nodes":  func(o *DriveOptions) { o.Workload, o.Binary = "introspect-cold", deputy(t) },
+		"rate is -1":                func(o *DriveOptions) { o.Rate = -1 },
+		"--concurrency is -1":       func(o *DriveOptions) { o.Connections = -1 },
+		"duration is 1h":            func(o *DriveOptions) { o.Duration = time.Hour },
+		"--zipf must be":            func(o *DriveOptions) { o.Zipf = 0.5 },
+		"batch is 101":              func(o *DriveOptions) { o.Batch = 101 },
+		"backlog is -1":             func(o *DriveOptions) { o.Backlog = -1 },
+		"path of the deputy binary": func(o *DriveOptions) { o.Binary = "" },
+		"--tls needs --cluster":     func(o *DriveOptions) { o.TLS = true },
+		"admin is missing":          func(o *DriveOptions) { o.Self, o.Client = false, new(client.Client) },
+		"stall is -1s":              func(o *DriveOptions) { o.Stall = -time.Second },
+		"timeout is 2m0s":           func(o *DriveOptions) { o.Timeout = 2 * time.Minute },
 	} {
 		t.Run(want, func(t *testing.T) {
 			o := good
@@ -361,4 +335,57 @@ func TestDriveOptionsAreCheckedBeforeAnythingStarts(t *testing.T) {
 			require.ErrorContains(t, err, want)
 		})
 	}
+}
+
+func TestFailuresCountAgainstTheSLOAndTheVerdictAndComeFirst(t *testing.T) {
+	s := testServers(t, 0)
+	run := func(text string) *result.Result {
+		slo, err := load.ParseSLO(text)
+		require.NoError(t, err)
+		return onItsOwn(t, "mint", func(o *DriveOptions) { o.Self, o.Remote, o.SLO, o.MaxLag = false, failing(t, s, 3), slo, time.Minute })
+	}
+
+	r := run("p50<10s")
+	require.True(t, r.SLO.Objectives[0].Failed)
+	require.False(t, r.SLO.Met)
+	require.False(t, r.Verdict.Valid)
+	var table strings.Builder
+	require.NoError(t, report.Table(&table, r))
+	require.Regexp(t, `^FAILURES.*\nINVALID: mint: 60 of 100 requests failed`, table.String())
+
+	require.False(t, run("p10<10s").SLO.Met)
+	require.True(t, run("p10<10s,errors<70%").SLO.Met, "the user allowed these failures")
+}
+
+func TestIdleCostIsReportedApartFromTheCostPerRequest(t *testing.T) {
+	idle := []*usage{{seconds: 2, allocs: 200, Node: result.Node{CPU: 0.04}}}
+	loaded := []*usage{{seconds: 10, allocs: 1300, Node: result.Node{CPU: 0.21, Requests: 100}}}
+	s := result.Subject{Counts: result.Counts{Completed: 100}}
+
+	node := nodeCosts(idle, loaded)[0]
+	addCost(&s, idle, loaded)
+
+	require.InDeltaSlice(t, []float64{0.02, 100, 100, 3}, []float64{*node.IdleCPU, *node.PerOp, *s.CPUPer, *s.Allocs}, 1e-6)
+	loaded[0].CPU = 0.19
+	require.Nil(t, nodeCosts(idle, loaded)[0].PerOp, "a cost below the noise is unknown")
+}
+
+func TestASearchReportsTheCostOfItsBestStepOnly(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int64 // each costs exactly 1 ms
+	remote := proxied(t, testServers(t, 0), func(*fasthttp.RequestCtx) { requests.Add(1) })
+	remote.Ops = []string{serve(t, func(ctx *fasthttp.RequestCtx) {
+		fmt.Fprintf(ctx, "%s %de-3\ndeputy_api_requests_total{route=\"a b\"} %[2]d\n", metricCPU, requests.Load())
+	})}
+	slo, err := load.ParseSLO("max<1m")
+	require.NoError(t, err)
+
+	r := onItsOwn(t, "mint", func(o *DriveOptions) {
+		o.Self, o.Remote = false, remote
+		o.SLO, o.Search, o.Step, o.MaxLag, o.maxSteps = slo, true, time.Second, time.Minute, 2
+	})
+
+	require.Len(t, r.Load.Steps, 2)
+	require.Equal(t, r.Subjects[0].Counts.Completed, r.Nodes[0].Requests)
+	require.InDelta(t, 1000, *r.Subjects[0].CPUPer, 1e-6)
 }

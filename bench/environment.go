@@ -1,7 +1,7 @@
 package bench
 
 import (
-	"bufio"
+	"cmp"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -10,29 +10,11 @@ import (
 	"github.com/deputy-id/deputy/bench/result"
 )
 
-// Environment is what a figure must not be quoted without.
-type Environment struct {
-	CPU        string `json:"cpu"`
-	CPUs       int    `json:"cpus"` // that the run may use
-	Kernel     string `json:"kernel"`
-	Go         string `json:"go"`
-	GOMAXPROCS int    `json:"gomaxprocs"` // of this process
-	OS         string `json:"os"`
-	Scheduling string `json:"scheduling,omitempty"` // see result.Environment
-}
-
-func environment() Environment {
-	return Environment{
-		CPU: cpuModel(), CPUs: runtime.NumCPU(), Kernel: kernel(), Go: runtime.Version(),
-		GOMAXPROCS: runtime.GOMAXPROCS(0), OS: runtime.GOOS + "/" + runtime.GOARCH, Scheduling: scheduling(),
-	}
-}
-
-// environmentOf is the environment as results have it.
+// environmentOf describes this machine and this binary.
 func environmentOf() result.Environment {
-	e := environment()
 	out := result.Environment{
-		Version: "unknown", CPU: e.CPU, CPUs: e.CPUs, Kernel: e.Kernel, OS: e.OS, Go: e.Go, GOMAXPROCS: e.GOMAXPROCS, Scheduling: e.Scheduling,
+		Version: unknown, CPU: procField("/proc/cpuinfo", "model name"), CPUs: runtime.NumCPU(), Kernel: procField("/proc/sys/kernel/osrelease", ""),
+		OS: runtime.GOOS + "/" + runtime.GOARCH, Go: runtime.Version(), GOMAXPROCS: runtime.GOMAXPROCS(0), Scheduling: scheduling(),
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -56,24 +38,10 @@ func environmentOf() result.Environment {
 
 const unknown = "unknown"
 
-func cpuModel() string {
-	f, err := os.Open("/proc/cpuinfo")
-	if err != nil {
-		return unknown
-	}
-	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if name, ok := strings.CutPrefix(lines.Text(), "model name"); ok {
-			return strings.TrimLeft(name, "\t: ")
-		}
-	}
-	return unknown
-}
-
-func kernel() string {
-	release, err := os.ReadFile("/proc/sys/kernel/osrelease")
-	if err != nil {
-		return unknown
-	}
-	return strings.TrimSpace(string(release))
+// procField returns the rest of the line after a label in a file of /proc.
+func procField(path, label string) string {
+	text, _ := os.ReadFile(path) // other systems have no such file
+	_, rest, _ := strings.Cut(string(text), label)
+	value, _, _ := strings.Cut(rest, "\n")
+	return cmp.Or(strings.Trim(value, "\t: "), unknown)
 }

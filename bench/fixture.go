@@ -1,190 +1,187 @@
 package bench
 
 import (
+	"cmp"
 	"context"
-	"encoding/base64"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
 )
 
-// What a run makes in the cluster that it loads, and removes afterwards. Objects of these names that carry no
-// mark of a benchmark are somebody's own and are left alone.
 const (
-	fixtureAgent       = "bench-agent"
-	fixtureApplication = "bench-app"
-	fixtureAudience    = "https://bench-app.deputy.invalid"
-	fixtureMark        = "deputy-bench" // a label of the agent, a tag of the application
-	fixtureSession     = 3600           // seconds; longer than any run
-)
+	fixtureMark    = "deputy-bench" // a label of the agents, a tag of the application
+	fixtureSession = 3600           // seconds; longer than any run
 
-// fixtureScopes are what agents of a fixture may be granted, in order.
-const fixtureScopes identity.Scopes = "bench.tickets.assign bench.tickets.read"
-
-// setupTimeout bounds the making of a fixture, fixtureFence the wait for all nodes to know a part of it, cleanupTimeout its
-// removal.
-const (
-	setupTimeout   = 30 * time.Second
+	setupTimeout   = 30 * time.Second // of one creation
 	fixtureFence   = 5 * time.Second
-	cleanupTimeout = 15 * time.Second
+	cleanupTimeout = 2 * time.Minute
+	cleanupCallers = 32
+
+	// Delegations are spread over enough pairs that none comes near its bound.
+	writeAgents     = 500
+	writePrincipals = 2_000
+
+	agentsPath       = "/api/v1/agents"
+	applicationsPath = "/api/v1/applications"
+	principalsPath   = "/api/v1/principals"
+	delegationsPath  = "/api/v1/delegations"
 )
 
-// fixture is one agent that mints and one application that introspects what it minted.
+// fixture is everything that a run creates in a cluster: at least an agent that mints and an application that introspects.
 type fixture struct {
 	api         *client.Client
+	prefix      string   // of all names
+	created     []string // paths to delete; the application comes first
+	issuer      string
 	agent       client.Credentials
 	application client.Credentials
+	tokenBytes  int       // of the tokens that were minted in advance
+	evidence    *evidence // nil keeps no responses
 }
 
-// newFixture makes agent and application, whose tokens are signed with the algorithm, or with EdDSA. What a run before left
-// behind is replaced.
-func newFixture(ctx context.Context, api *client.Client, alg identity.SigningAlg) (_ *fixture, err error) {
+// newFixture chooses the names. In a shared cluster they are random, so that several runs can load it together.
+func newFixture(api *client.Client, shared bool) *fixture {
+	f := &fixture{api: api, prefix: "bench-"}
+	if shared {
+		f.prefix += strings.ToLower(rand.Text()[:8]) + "-"
+	}
+	return f
+}
+
+func (f *fixture) audience() string { return "https://" + f.prefix + "app.deputy.invalid" }
+
+// scopes contain the run's name, because a scope belongs to only one application.
+func (f *fixture) scopes() identity.Scopes {
+	name := strings.TrimSuffix(f.prefix, "-")
+	return identity.Scopes(name + ".tickets.assign " + name + ".tickets.read")
+}
+
+// install creates the application and the agent.
+func (f *fixture) install(ctx context.Context, alg identity.SigningAlg) error {
 	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
-	f := &fixture{api: api}
-	if err := f.removeStale(ctx); err != nil {
-		return nil, err
+	metadata, err := f.api.Metadata(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the issuer: %w", err)
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, f.remove(context.WithoutCancel(ctx)))
-		}
-	}()
-	var application wire.Application
-	if err := f.create(ctx, "/api/v1/applications", withSecret, wire.ApplicationRequest{
-		Name: fixtureApplication, Description: "introspects the tokens of deputy bench",
-		Audience: fixtureAudience, Scopes: fixtureScopes, Tags: []string{fixtureMark},
-		SigningAlg: alg,
-	}, &application); err != nil {
-		return nil, fmt.Errorf("making application %s: %w", fixtureApplication, err)
+	f.issuer = metadata.Issuer
+	name := f.prefix + "app"
+	if f.application, err = f.addClient(ctx, applicationsPath, name, wire.ApplicationRequest{
+		Name: name, Description: "introspects the tokens of deputy bench",
+		Audience: f.audience(), Scopes: f.scopes(), Tags: []string{fixtureMark}, SigningAlg: alg,
+	}); err != nil {
+		return err
 	}
-	if f.application, err = credentials(application.Credential); err != nil {
-		return nil, fmt.Errorf("making application %s: %w", fixtureApplication, err)
-	}
-	var agent wire.Agent
-	if err := f.create(ctx, "/api/v1/agents", withSecret, agentRequest(fixtureAgent), &agent); err != nil {
-		return nil, fmt.Errorf("making agent %s: %w", fixtureAgent, err)
-	}
-	if f.agent, err = credentials(agent.Credential); err != nil {
-		return nil, fmt.Errorf("making agent %s: %w", fixtureAgent, err)
-	}
-	return f, nil
-}
-
-// agentRequest makes an agent that may mint for the fixture's application.
-func agentRequest(name string) wire.AgentRequest {
-	return wire.AgentRequest{
-		Profile: wire.Profile{
-			Name: name, Description: "mints for deputy bench", OwnerGroup: fixtureMark, AgentType: identity.AgentAutonomous,
-		},
-		DefaultScopes: fixtureScopes, MaxSessionDuration: fixtureSession,
-		Applications: []string{fixtureApplication}, Labels: map[string]string{fixtureMark: "true"},
-	}
-}
-
-// withSecret has what is created come with a secret of its own.
-var withSecret = url.Values{"credentials": {"secret"}}
-
-// create returns once every node knows what it has made, or may answer nothing, but after fixtureFence in any case. A node
-// that answers and doesn't know would refuse the load's first requests; one that is out of reach for longer is for the load
-// to find.
-func (f *fixture) create(ctx context.Context, path string, query url.Values, body, out any) error {
-	request := &client.Request{Method: http.MethodPost, Path: path, Query: query, Body: body, Write: true}
-	client.Fenced(fixtureFence)(request)
-	_, err := f.api.Do(ctx, request, out)
+	f.agent, err = f.addAgent(ctx, f.prefix+"agent")
 	return err
 }
 
-// credentials are refused without their secret: a replayed create leaves it out.
-func credentials(c *wire.NewCredential) (client.Credentials, error) {
-	if c == nil || c.Secret == "" {
-		return client.Credentials{}, errors.New("the answer holds no secret; run again")
-	}
-	return client.Credentials{ID: c.ClientID, Secret: c.Secret}, nil
+// addAgent creates an agent that may mint for the application.
+func (f *fixture) addAgent(ctx context.Context, name string) (client.Credentials, error) {
+	return f.addClient(ctx, agentsPath, name, wire.AgentRequest{
+		Profile:       wire.Profile{Name: name, Description: "mints for deputy bench", OwnerGroup: fixtureMark, AgentType: identity.AgentAutonomous},
+		DefaultScopes: f.scopes(), MaxSessionDuration: fixtureSession,
+		Applications: []string{f.prefix + "app"}, Labels: map[string]string{fixtureMark: "true"},
+	})
 }
 
-// removeStale removes what an interrupted run left behind, and nothing that isn't marked as such.
-func (f *fixture) removeStale(ctx context.Context) error {
-	var agent wire.Agent
-	switch _, err := f.api.Do(ctx, &client.Request{Method: http.MethodGet, Path: "/api/v1/agents/" + fixtureAgent}, &agent); {
-	case identity.CodeOf(err) == identity.CodeNotFound:
-	case err != nil:
-		return err
-	case agent.Labels[fixtureMark] == "":
-		return fmt.Errorf("agent %s exists and is not a benchmark's; rename or remove it first", fixtureAgent)
+// addClient creates an agent or an application with a secret.
+func (f *fixture) addClient(ctx context.Context, path, name string, body any) (client.Credentials, error) {
+	var response struct {
+		Credential wire.NewCredential `json:"credential"`
 	}
-	var application wire.Application
-	switch _, err := f.api.Do(ctx, &client.Request{Method: http.MethodGet, Path: "/api/v1/applications/" + fixtureApplication}, &application); {
-	case identity.CodeOf(err) == identity.CodeNotFound:
-	case err != nil:
-		return err
-	case !slices.Contains(application.Tags, fixtureMark):
-		return fmt.Errorf("application %s exists and is not a benchmark's; rename or remove it first", fixtureApplication)
+	err := f.create(ctx, client.Request{Path: path, Query: url.Values{"credentials": {"secret"}}, Body: body}, &response)
+	if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Status >= http.StatusInternalServerError {
+		f.track(path, name) // it exists, or the outcome is unknown
 	}
-	return f.remove(ctx)
+	// The response to a repeated request has no secret.
+	if err := cmp.Or(err, refuse(response.Credential.Secret == "", "the response has no secret; run again")); err != nil {
+		return client.Credentials{}, fmt.Errorf("creating %s: %w", name, err)
+	}
+	return client.Credentials{ID: response.Credential.ClientID, Secret: response.Credential.Secret}, nil
 }
 
-// remove takes what a run makes away again; what was never made, or is gone already, is fine.
-func (f *fixture) remove(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+// create posts an object and waits up to fixtureFence until every node has it: a node without it would refuse the first
+// requests. An interrupt does not abort the request, because the object could then appear after the cleanup.
+func (f *fixture) create(ctx context.Context, request client.Request, out any) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), setupTimeout)
 	defer cancel()
-	var failures []error
-	for _, path := range []string{
-		"/api/v1/agents/" + fixtureSubAgent, "/api/v1/agents/" + fixtureAgent, "/api/v1/applications/" + fixtureApplication,
-		"/api/v1/principals/" + url.PathEscape(fixturePrincipal),
-	} {
-		_, err := f.api.Do(ctx, &client.Request{Method: http.MethodDelete, Path: path, Write: true}, nil)
-		if err != nil && identity.CodeOf(err) != identity.CodeNotFound {
-			failures = append(failures, fmt.Errorf("removing %s: %w", path, err))
+	request.Method, request.Write = http.MethodPost, true
+	client.Fenced(fixtureFence)(&request)
+	_, err := f.api.Do(ctx, &request, out)
+	return err
+}
+
+// track marks an object for removal.
+func (f *fixture) track(path, name string) {
+	f.created = append(f.created, path+"/"+url.PathEscape(name))
+}
+
+// addPopulation creates the agents and principals for new delegations.
+func (f *fixture) addPopulation(ctx context.Context) (*population, error) {
+	people := newPopulation(writeAgents, writePrincipals*delegationsPerPrincipal, time.Now())
+	people.prefix = f.prefix + "load-"
+	for n := range writeAgents {
+		f.track(agentsPath, people.agentName(n))
+	}
+	for n := range writePrincipals {
+		f.track(principalsPath, people.principalID(n))
+	}
+	o := LoadOptions{Client: f.api, Batch: DefaultLoadBatch, Concurrency: DefaultLoadConcurrency, Logger: slog.New(slog.DiscardHandler)}
+	_, err := o.load(context.WithoutCancel(ctx), people.bulkStages(writeAgents, 0)) // not aborted, as in create
+	return people, err
+}
+
+// addPolicies creates policies as an organisation would have them. One in ten applies to every mint, and nine name other
+// agents. None forbids the run's requests.
+func (f *fixture) addPolicies(ctx context.Context, count int) error {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	for i := range count {
+		text := fmt.Sprintf(`forbid (principal == Agent::"bench-other-%d", action, resource);`, i)
+		if i%10 == 0 {
+			text = fmt.Sprintf(`forbid (principal is Agent, action == Action::"CreateSession", resource)
+when { resource.tags.contains("bench-tag-%d") || principal in Group::"bench-group-%d" };`, i, i)
+		}
+		if _, err := f.api.CreatePolicy(ctx, wire.PolicyRequest{ID: fmt.Sprint(f.prefix, i), Description: "created by deputy bench", Text: text}); err != nil {
+			return fmt.Errorf("creating policy %d of %d: %w", i+1, count, err)
 		}
 	}
-	return errors.Join(failures...)
+	return nil
 }
 
-// mint asks for so many tokens by client_credentials.
-func (f *fixture) mint(ctx context.Context, count int) ([]string, error) {
-	minted := make([]string, count)
-	for i := range minted {
-		var answer wire.Token
-		if _, err := f.api.Do(ctx, &client.Request{
-			Method: http.MethodPost, Path: tokenPath, Form: mintForm(), Credentials: &f.agent, Repeatable: true,
-		}, &answer); err != nil {
-			return nil, fmt.Errorf("minting a token to introspect: %w", err)
+// remove deletes what the run created, also after ctx has ended. Delegations and credentials go with their agents.
+func (f *fixture) remove(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	var group errgroup.Group
+	group.SetLimit(cleanupCallers)
+	for i, path := range slices.Backward(f.created) {
+		if i == 0 {
+			_ = group.Wait() // the agents refer to the application; the last Wait returns their error
 		}
-		minted[i] = answer.AccessToken
+		group.Go(func() error {
+			_, err := f.api.Do(ctx, &client.Request{Method: http.MethodDelete, Path: path, Write: true}, nil)
+			if err != nil && identity.CodeOf(err) != identity.CodeNotFound {
+				return fmt.Errorf("cleanup failed; delete the agents, principals and application named %s*: %w", f.prefix, err)
+			}
+			return nil
+		})
 	}
-	return minted, nil
-}
-
-const (
-	tokenPath      = "/oauth2/token"
-	introspectPath = "/oauth2/introspect"
-)
-
-func mintForm() url.Values { return url.Values{"grant_type": {"client_credentials"}} }
-
-// mintRequest is the whole of a request for a token.
-func (f *fixture) mintRequest() []byte { return formRequest(tokenPath, f.agent, mintForm()) }
-
-// introspectRequest is the whole of a question about a token.
-func (f *fixture) introspectRequest(token string) []byte {
-	return formRequest(introspectPath, f.application, url.Values{"token": {token}})
-}
-
-// formRequest spells a POST of a form with HTTP Basic, with no more headers than a lean client sends.
-func formRequest(path string, as client.Credentials, form url.Values) []byte {
-	body := form.Encode()
-	basic := base64.StdEncoding.EncodeToString([]byte(url.QueryEscape(as.ID) + ":" + url.QueryEscape(as.Secret)))
-	var b strings.Builder
-	fmt.Fprintf(&b, "POST %s HTTP/1.1\r\nHost: deputy.invalid\r\nAuthorization: Basic %s\r\n", path, basic)
-	fmt.Fprintf(&b, "Content-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
-	return []byte(b.String())
+	return group.Wait()
 }

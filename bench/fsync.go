@@ -19,14 +19,14 @@ const (
 )
 
 // MeasureFsync appends pages to a file in dir and makes each safe, as a node's log does before it acknowledges a write. Where
-// says in a report whose disk that is. The file is removed.
+// names the disk in the report. The file is removed.
 func MeasureFsync(dir, where string) (_ *result.Fsync, err error) {
 	f, err := os.CreateTemp(dir, "deputy-bench-fsync-*")
 	if err != nil {
 		return nil, fmt.Errorf("timing fsync: %w", err)
 	}
 	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
-	took := load.NewHistogram()
+	took := load.NewTally("fsync")
 	page := make([]byte, fsyncBytes)
 	begun := time.Now()
 	for n := 0; n < fsyncCount && (n < fsyncLeast || time.Since(begun) < fsyncTime); n++ {
@@ -37,10 +37,10 @@ func MeasureFsync(dir, where string) (_ *result.Fsync, err error) {
 		if err := f.Sync(); err != nil {
 			return nil, fmt.Errorf("timing fsync: %w", err)
 		}
-		load.Add(took, time.Since(start))
+		took.Record(time.Since(start), "")
 	}
-	latency := load.Summarize(took)
+	latency := took.Summary()
 	return &result.Fsync{
-		Where: where, Count: int(took.TotalCount()), Bytes: fsyncBytes, P50: latency.P50, P99: latency.P99, Max: latency.Max,
+		Where: where, Count: int(took.Completed), Bytes: fsyncBytes, P50: latency.P50, P99: latency.P99, Max: latency.Max,
 	}, nil
 }

@@ -1,7 +1,7 @@
 package bench
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,128 +9,83 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"sync"
-	"time"
 
 	"github.com/deputy-id/deputy/internal/machine"
 	"github.com/deputy-id/deputy/server"
 )
 
-// maxNodeSpec bounds the line that a node of a benchmark is told what it is by.
-const maxNodeSpec = 64 << 10
-
-// nodeReady bounds the start of a node: seconds when empty, minutes with a very large store.
-const nodeReady = 15 * time.Minute
-
-// nodeSpec is what a node of a benchmark's own cluster is told on its standard input: a join token is a secret, and
-// command lines can be read by anybody.
+// nodeSpec configures a node that a run starts.
 type nodeSpec struct {
-	ID        string `json:"id"`
-	DataDir   string `json:"data_dir"`
-	Bootstrap bool   `json:"bootstrap,omitempty"`
-	JoinToken string `json:"join_token,omitempty"`
-
-	// Addresses to listen at; empty: one of loopback that the kernel chooses.
-	Public  string `json:"public,omitempty"`
-	Ops     string `json:"ops,omitempty"`
-	Cluster string `json:"cluster,omitempty"`
-	Gossip  string `json:"gossip,omitempty"`
-
-	TLSCert string `json:"tls_cert,omitempty"` // files
-	TLSKey  string `json:"tls_key,omitempty"`
+	ID              string
+	DataDir         string // "" keeps the state in memory
+	Bootstrap       bool
+	JoinToken       string
+	TLSCert, TLSKey string      // files
+	Listen          nodeAddress // empty addresses are free loopback ports
 }
 
-// selfAddress is the line that ServeSelf and ServeNode write once they serve.
-type selfAddress struct {
+// nodeAddress is what a node reports when it is ready.
+type nodeAddress struct {
 	Public  string `json:"public"` // base URL
 	Ops     string `json:"ops"`    // host:port
 	Cluster string `json:"cluster,omitempty"`
 	Gossip  string `json:"gossip,omitempty"`
-	Token   string `json:"token,omitempty"` // admin; of who made the cluster
+	Token   string `json:"token,omitempty"` // the admin token, from the node that created the cluster
 }
 
-// ServeNode runs one node of a benchmark's own cluster, as an operator's `deputy server` does, on loopback. It reads
-// what it is from the first line of in, writes its addresses to out as one line of JSON once it is ready, and serves
-// until in ends: a parent that dies leaves no node behind.
+// ServeNode is the child process for one node with a data folder.
 func ServeNode(ctx context.Context, in io.Reader, out io.Writer) error {
-	reader := bufio.NewReaderSize(in, maxNodeSpec)
-	line, err := reader.ReadSlice('\n')
-	if err != nil {
-		return fmt.Errorf("reading what this node is: %w", err)
-	}
 	var spec nodeSpec
-	if err := json.Unmarshal(line, &spec); err != nil {
-		return fmt.Errorf("reading what this node is: %w", err)
+	if err := json.NewDecoder(io.LimitReader(in, maxSpec)).Decode(&spec); err != nil {
+		return fmt.Errorf("reading the node's configuration: %w", err)
 	}
-	config := loopbackConfig(spec.ID)
-	config.DataDir, config.Bootstrap, config.JoinToken = spec.DataDir, spec.Bootstrap, spec.JoinToken
-	for _, listen := range []struct {
-		to  *string
-		was string
-	}{
-		{&config.Public.Listen, spec.Public},
-		{&config.Ops.Listen, spec.Ops},
-		{&config.Cluster.Listen, spec.Cluster},
-		{&config.Gossip.Listen, spec.Gossip},
-	} {
-		if listen.was != "" {
-			*listen.to = listen.was
-		}
-	}
-	config.Public.TLSCert, config.Public.TLSKey = spec.TLSCert, spec.TLSKey
-	return serveServer(ctx, server.Options{Config: config}, reader, out)
+	return spec.serve(ctx, in, out)
 }
 
-// ServeSelf runs one server in memory, on loopback ports that the kernel chooses, for a benchmark that wants a
-// server of its own. It writes its addresses and its admin token to out as one line of JSON, and serves until
-// in ends: a parent that dies leaves no server behind.
+// ServeSelf is the child process for a single node in memory.
 func ServeSelf(ctx context.Context, in io.Reader, out io.Writer) error {
-	return serveServer(ctx, server.Options{Config: loopbackConfig("bench"), Dev: true}, in, out)
+	return (&nodeSpec{ID: selfID}).serve(ctx, in, out)
 }
 
-func loopbackConfig(id string) server.Config {
+func (s *nodeSpec) serve(ctx context.Context, in io.Reader, out io.Writer) (err error) {
+	const anyPort = "127.0.0.1:0"
 	config := server.DefaultConfig()
-	config.NodeID = id
-	config.Public.Listen, config.Ops.Listen = "127.0.0.1:0", "127.0.0.1:0"
-	config.Cluster.Listen, config.Gossip.Listen = "127.0.0.1:0", "127.0.0.1:0"
-	config.Log.Level = slog.LevelWarn
-	return config
-}
-
-// selfStop bounds the way down of the server that a run brought up.
-const selfStop = 10 * time.Second
-
-func serveServer(ctx context.Context, o server.Options, in io.Reader, out io.Writer) (err error) {
-	o.Logger = o.Config.Logger(os.Stderr)
-	node, err := server.New(o)
+	config.NodeID, config.Log.Level = s.ID, slog.LevelWarn
+	config.DataDir, config.Bootstrap, config.JoinToken = s.DataDir, s.Bootstrap, s.JoinToken
+	config.Public.TLSCert, config.Public.TLSKey = s.TLSCert, s.TLSKey
+	config.Public.Listen = cmp.Or(hostOf(s.Listen.Public), anyPort)
+	config.Ops.Listen = cmp.Or(s.Listen.Ops, anyPort)
+	config.Cluster.Listen = cmp.Or(s.Listen.Cluster, anyPort)
+	config.Gossip.Listen = cmp.Or(s.Listen.Gossip, anyPort)
+	node, err := server.New(server.Options{Config: config, Dev: s.DataDir == "", Logger: config.Logger(os.Stderr)})
 	if err != nil {
-		return fmt.Errorf("making the server: %w", err)
+		return fmt.Errorf("creating the server: %w", err)
 	}
-	starting, cancel := context.WithTimeout(ctx, nodeReady)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := node.Start(starting); err != nil {
+	go func() {
+		awaitParent(ctx, in) // the parent also bounds the start
+		cancel()
+	}()
+	if err := node.Start(ctx); err != nil {
 		return fmt.Errorf("starting the server: %w", err)
 	}
 	defer func() {
-		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), selfStop)
+		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
 		err = errors.Join(err, node.Stop(stopping))
 	}()
-	var headroom sync.WaitGroup
-	defer headroom.Wait()
-	running, cancelRunning := context.WithCancel(ctx)
-	defer cancelRunning()
-	headroom.Go(func() { server.KeepHeadroom(running, machine.AvailableMemory()) }) // as the command does
+	go server.KeepHeadroom(ctx, machine.AvailableMemory()) // as `deputy server` does
 	scheme := "http://"
-	if o.Config.Public.TLSCert != "" {
+	if s.TLSCert != "" {
 		scheme = "https://"
 	}
-	address := selfAddress{
-		Public: scheme + node.PublicAddr(), Ops: node.OpsAddr(), Cluster: node.ClusterAddr(), Gossip: node.GossipAddr(),
-		Token: node.RootToken(),
+	address := nodeAddress{
+		Public: scheme + node.PublicAddr(), Ops: node.OpsAddr(), Cluster: node.ClusterAddr(), Gossip: node.GossipAddr(), Token: node.RootToken(),
 	}
 	if err := json.NewEncoder(out).Encode(address); err != nil {
-		return fmt.Errorf("writing the address: %w", err)
+		return fmt.Errorf("writing the addresses: %w", err)
 	}
-	return untilEnd(ctx, in, nil)
+	<-ctx.Done()
+	return nil
 }

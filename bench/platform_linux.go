@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"runtime"
 	"strconv"
 	"syscall"
 	"time"
@@ -28,39 +26,6 @@ func allowedCPUs() ([]int, error) {
 	return cpus, nil
 }
 
-func cpuSet(cpus []int) *unix.CPUSet {
-	var set unix.CPUSet
-	for _, cpu := range cpus {
-		set.Set(cpu)
-	}
-	return &set
-}
-
-// startPinned starts the command on the given CPUs. A child inherits the affinity of the thread that forks it,
-// so that not even its first instruction runs elsewhere and its runtime sees so many CPUs from the start.
-func startPinned(cmd *exec.Cmd, cpus []int) error {
-	if len(cpus) == 0 {
-		return cmd.Start()
-	}
-	runtime.LockOSThread()
-	var before unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &before); err != nil {
-		runtime.UnlockOSThread()
-		return fmt.Errorf("reading the CPU affinity: %w", err)
-	}
-	if err := unix.SchedSetaffinity(0, cpuSet(cpus)); err != nil {
-		runtime.UnlockOSThread()
-		return fmt.Errorf("pinning to CPUs %v: %w", cpus, err)
-	}
-	startErr := cmd.Start()
-	if err := unix.SchedSetaffinity(0, &before); err != nil {
-		// The thread stays locked, so that the runtime ends it with its goroutine rather than reuse it.
-		return errors.Join(startErr, fmt.Errorf("unpinning: %w", err))
-	}
-	runtime.UnlockOSThread()
-	return startErr
-}
-
 // ownThreads are the ids of this process's threads. Any of them may have ended since.
 func ownThreads() (ids []int, err error) {
 	threads, err := os.ReadDir("/proc/self/task")
@@ -79,7 +44,10 @@ func ownThreads() (ids []int, err error) {
 
 // pinSelf moves every thread of this process to the CPUs. Threads made later inherit that from their makers.
 func pinSelf(cpus []int) error {
-	set := cpuSet(cpus)
+	set := new(unix.CPUSet)
+	for _, cpu := range cpus {
+		set.Set(cpu)
+	}
 	// A thread may be made by one not moved yet; a second pass finds it.
 	for range 2 {
 		threads, err := ownThreads()
@@ -98,7 +66,7 @@ func pinSelf(cpus []int) error {
 // mixedScheduling is that of a process whose threads are scheduled in several ways.
 const mixedScheduling = "mixed"
 
-// scheduling is the policy and priority of this process, by which its children start as well; empty where nobody tells.
+// scheduling is the policy and priority of this process, by which its children start as well; empty if it is unknown.
 func scheduling() string {
 	threads, err := ownThreads()
 	if err != nil {
@@ -112,15 +80,15 @@ func scheduling() string {
 		case err != nil:
 			return ""
 		case all == "":
-			all = spellScheduling(now)
-		case all != spellScheduling(now):
+			all = formatScheduling(now)
+		case all != formatScheduling(now):
 			return mixedScheduling
 		}
 	}
 	return all
 }
 
-func spellScheduling(a *unix.SchedAttr) string {
+func formatScheduling(a *unix.SchedAttr) string {
 	policies := map[uint32]string{
 		unix.SCHED_NORMAL: "other", unix.SCHED_BATCH: "batch", unix.SCHED_IDLE: "idle", unix.SCHED_FIFO: "fifo", unix.SCHED_RR: "rr",
 	}
@@ -128,23 +96,28 @@ func spellScheduling(a *unix.SchedAttr) string {
 	if !ok {
 		name = fmt.Sprintf("policy %d,", a.Policy)
 	}
-	spelled := fmt.Sprintf("%s %d", name, a.Priority)
+	text := fmt.Sprintf("%s %d", name, a.Priority)
 	if a.Nice != 0 {
-		spelled += fmt.Sprintf(", nice %d", a.Nice)
+		text += fmt.Sprintf(", nice %d", a.Nice)
 	}
-	return spelled
+	return text
 }
 
 // threadCPU is the CPU time that the calling thread has used. The caller's goroutine is locked to its thread.
-func threadCPU() time.Duration {
+func threadCPU() time.Duration { return readClock(unix.CLOCK_THREAD_CPUTIME_ID) }
+
+// processCPU is the CPU time of another process, or 0 if it has ended. The clock's id is that of clock_getcpuclockid(3).
+func processCPU(pid int) time.Duration { return readClock(^int32(pid)<<3 | 2) }
+
+func readClock(id int32) time.Duration {
 	var spent unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &spent); err != nil {
+	if err := unix.ClockGettime(id, &spent); err != nil {
 		return 0
 	}
 	return time.Duration(spent.Nano())
 }
 
-// freeDisk is what an ordinary user may still write to the file system of a folder; 0 where nobody tells.
+// freeDisk is what an ordinary user may still write to the file system of a folder; 0 if it is unknown.
 func freeDisk(folder string) int64 {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(folder, &stat); err != nil {

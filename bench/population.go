@@ -10,9 +10,10 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// population makes objects as a large installation has them: the n-th is always the same, but for ids and
+// population makes objects as a large installation has them: the n-th is always the same, except for ids and
 // times. Sizes are those of the objects that people really make, not the least that validate.
 type population struct {
+	prefix     string // of all names
 	agents     int
 	principals int
 	now        identity.Instant
@@ -27,11 +28,13 @@ const (
 	populationPrefix  = "bench-load-"
 	populationReason  = "user clicked 'summarize inbox'"
 	populationSession = 4 * 3600 // seconds
+	// delegationEnd closes the JSON request for a delegation.
+	delegationEnd = `,"reason":"` + populationReason + `","max_hops":2}`
 )
 
 func newPopulation(agents, delegations int, now time.Time) *population {
 	return &population{
-		agents: agents, principals: max(1, delegations/delegationsPerPrincipal),
+		prefix: populationPrefix, agents: agents, principals: max(1, delegations/delegationsPerPrincipal),
 		now: identity.InstantOf(now), random: rand.New(rand.NewPCG(populationSeed, 1)),
 	}
 }
@@ -46,9 +49,11 @@ func (p *population) idAt(prefix string, at identity.Instant) string {
 	return identity.NewID(prefix, at, entropy)
 }
 
-func agentName(n int) string { return populationPrefix + "agent-" + sevenDigits(n) }
+func (p *population) agentName(n int) string { return p.prefix + "agent-" + sevenDigits(n) }
 
-func principalID(n int) string { return populationPrefix + "user-" + sevenDigits(n) + "@example.com" }
+func (p *population) principalID(n int) string {
+	return p.prefix + "user-" + sevenDigits(n) + "@example.com"
+}
 
 // sevenDigits is %07d; names are made for each request.
 func sevenDigits(n int) string {
@@ -62,9 +67,9 @@ const populationScopes identity.Scopes = "calendar.read gmail.draft gmail.read z
 var lentScopes = [...]identity.Scopes{"gmail.draft gmail.read", "calendar.read gmail.read", "calendar.read zendesk.tickets.read"}
 
 func (p *population) agent(n int) identity.Agent {
-	secret := identity.HashSecret(agentName(n))
+	secret := identity.HashSecret(p.agentName(n))
 	return identity.Agent{
-		Name: agentName(n), Description: fmt.Sprintf("Classifies tickets of queue %d and assigns them", n),
+		Name: p.agentName(n), Description: fmt.Sprintf("Classifies tickets of queue %d and assigns them", n),
 		OwnerGroup: fmt.Sprintf("team-%03d", n%500), Type: identity.AgentAutonomous,
 		DefaultScopes: populationScopes, MaxSessionSeconds: populationSession,
 		Groups: []string{fmt.Sprintf("fleet-%02d", n%50)},
@@ -77,7 +82,7 @@ func (p *population) agent(n int) identity.Agent {
 
 func (p *population) principal(n int) identity.Principal {
 	return identity.Principal{
-		ID: principalID(n), DisplayName: fmt.Sprintf("User %d", n), Status: identity.StatusActive,
+		ID: p.principalID(n), DisplayName: fmt.Sprintf("User %d", n), Status: identity.StatusActive,
 		Created: p.now, Updated: p.now,
 	}
 }
@@ -85,7 +90,7 @@ func (p *population) principal(n int) identity.Principal {
 // runtimeSecret opens the API token of the population's runtime.
 const runtimeSecret = "an API token's text has forty-three characters"
 
-// runtime is who starts sessions for users.
+// runtime is the API token that starts sessions for users.
 func (p *population) runtime() identity.APIToken {
 	secret := identity.HashSecret(runtimeSecret)
 	return identity.APIToken{
@@ -94,7 +99,7 @@ func (p *population) runtime() identity.APIToken {
 	}
 }
 
-// pair is whom the n-th delegation is between. Every principal lends to agents far apart.
+// pair returns the principal and the agent of the n-th delegation. Every principal lends to agents far apart.
 func (p *population) pair(n int) (principal, agent int) {
 	return n % p.principals, (n*7919 + n/p.principals) % p.agents
 }
@@ -102,7 +107,7 @@ func (p *population) pair(n int) (principal, agent int) {
 func (p *population) delegation(n int) identity.Delegation {
 	principal, agent := p.pair(n)
 	return identity.Delegation{
-		ID: p.id(identity.PrefixDelegation), Principal: principalID(principal), Agent: agentName(agent),
+		ID: p.id(identity.PrefixDelegation), Principal: p.principalID(principal), Agent: p.agentName(agent),
 		Scopes: lentScopes[n%len(lentScopes)], Created: p.now, Expires: p.now.Add(p.lifetime(n)),
 		Reason: populationReason, Origin: "deputy bench", MaxHops: identity.MaxChain, Status: identity.DelegationActive,
 	}

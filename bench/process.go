@@ -1,149 +1,137 @@
 package bench
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"log"
+	"net"
 	"os"
 	"os/exec"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/deputy-id/deputy/bench/load"
 )
 
-// Bounds on the processes that a run starts.
+// Bounds on child processes.
 const (
-	startTimeout = 20 * time.Second // until a process says where it listens
-	stopTimeout  = 10 * time.Second // between being asked to end and being killed
+	startTimeout = 90 * time.Second
+	stopTimeout  = 10 * time.Second
+	maxSpec      = 64 << 20 // bytes; enough for MaxWarmTokens of the largest size
 )
 
-// process is a child of the run, pinned to its CPUs.
-type process struct {
-	cmd    *exec.Cmd
-	stdin  io.WriteCloser
-	stdout io.ReadCloser
-	cpus   []int
+// child describes a hidden subcommand of `deputy bench`. Every child reads its spec as JSON from standard input, because
+// other users can read a command line. It writes its addresses as JSON when it is ready. It serves until standard input
+// ends, so a parent that dies leaves nothing running.
+type child struct {
+	args    []string
+	spec    any
+	cpus    []int         // nil: not pinned
+	timeout time.Duration // until it is ready; 0 means startTimeout
 }
 
-// start runs the binary on the given CPUs, with as many Go processors. It is ended by stop, or with ctx.
-func start(ctx context.Context, binary string, args []string, cpus []int, env []string, stderr io.Writer) (*process, error) {
-	cmd := exec.CommandContext(ctx, binary, args...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = stopTimeout
-	cmd.Stderr = stderr
-	cmd.Env = append(os.Environ(), env...)
-	if len(cpus) > 0 {
-		cmd.Env = append(cmd.Env, "GOMAXPROCS="+strconv.Itoa(len(cpus)))
+// process is a running child.
+type process struct {
+	cmd   *exec.Cmd
+	stdin io.WriteCloser
+}
+
+// start runs a child and decodes its addresses.
+func (h Host) start(ctx context.Context, c child, addresses any) (*process, error) {
+	if h.Binary == "" {
+		return nil, errors.New("the path of the deputy binary is missing")
 	}
-	stdin, err := cmd.StdinPipe()
+	cmd := exec.Command(h.Binary, append([]string{"bench"}, c.args...)...)
+	cmd.Stderr = h.Stderr
+	// Ctrl-C must reach only the parent, which needs its servers to finish the result.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if len(c.cpus) > 0 {
+		cmd.Env = append(os.Environ(), "GOMAXPROCS="+strconv.Itoa(len(c.cpus)))
+	}
+	stdin, inErr := cmd.StdinPipe()
+	stdout, outErr := cmd.StdoutPipe()
+	// The child inherits the affinity, so its runtime sees only those CPUs from the start.
+	unpin, pinErr := pin(c.cpus)
+	err := cmp.Or(inErr, outErr, pinErr)
+	if err == nil {
+		err = cmd.Start()
+	}
+	unpin()
 	if err != nil {
-		return nil, fmt.Errorf("starting %s: %w", binary, err)
+		return nil, fmt.Errorf("starting %s: %w", c.args[0], err)
 	}
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, fmt.Errorf("starting %s: %w", binary, err)
+	p := &process{cmd: cmd, stdin: stdin}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.timeout, startTimeout))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })()
+	if err := cmp.Or(json.NewEncoder(stdin).Encode(c.spec), json.NewDecoder(stdout).Decode(addresses)); err != nil {
+		p.kill()
+		return nil, fmt.Errorf("%s did not start: %w", c.args[0], cmp.Or(ctx.Err(), err))
 	}
-	if err := startPinned(cmd, cpus); err != nil {
-		return nil, fmt.Errorf("starting %s %s: %w", binary, strings.Join(args, " "), err)
+	return p, nil
+}
+
+// pin moves this process to the CPUs, if there are any. The caller calls unpin, also after an error.
+func pin(cpus []int) (unpin func(), err error) {
+	before, err := allowedCPUs()
+	if err != nil || len(cpus) == 0 {
+		return func() {}, err
 	}
-	return &process{cmd: cmd, stdin: stdin, stdout: stdout, cpus: cpus}, nil
+	return func() { _ = pinSelf(before) }, pinSelf(cpus) // CPUs that were just allowed stay allowed
 }
 
 func (p *process) pid() int { return p.cmd.Process.Pid }
 
-// stop asks the process to end, and kills it where it doesn't in time.
-func (p *process) stop() {
-	p.stdin.Close()
-	_ = p.cmd.Process.Signal(syscall.SIGTERM) // gone already: as wanted
-	kill := time.AfterFunc(stopTimeout, func() { _ = p.cmd.Process.Kill() })
-	defer kill.Stop()
-	_ = p.cmd.Wait() // its status says only that it was asked to end
+func (p *process) running() bool { return p.cmd.ProcessState == nil }
+
+// cpu returns the CPU time that the process has used, or 0 if that is unknown.
+func (p *process) cpu() time.Duration {
+	if p == nil {
+		return 0
+	}
+	return processCPU(p.pid())
 }
 
-// kill ends the process at once, as a crash does.
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // gone already: as wanted
+// stop lets the process shut down, and kills it after stopTimeout.
+func (p *process) stop() {
+	p.stdin.Close()
+	defer time.AfterFunc(stopTimeout, func() { _ = p.cmd.Process.Kill() }).Stop()
 	_ = p.cmd.Wait()
 }
 
-// ceilingServer is the ceilings' process.
-type ceilingServer struct {
-	*process
-	addresses ceilingAddresses
+// kill ends the process as a crash does. It may have ended already.
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill()
+	_ = p.cmd.Wait()
 }
 
-// startCeilings starts the ceilings on the CPUs; they know the tokens.
-func startCeilings(ctx context.Context, binary string, o CeilingOptions, tokens []string, cpus []int, stderr io.Writer) (*ceilingServer, error) {
-	args := []string{
-		"bench", "ceiling-server",
-		"--body-bytes", strconv.Itoa(o.BodyBytes), "--token-bytes", strconv.Itoa(o.TokenBytes),
-	}
-	if o.VerifyKey != "" {
-		args = append(args, "--verify-key", o.VerifyKey)
-	}
-	if o.SigningAlg != "" {
-		args = append(args, "--signing-alg", string(o.SigningAlg))
-	}
-	for _, kind := range o.Kinds {
-		args = append(args, "--kind", string(kind))
-	}
-	p, err := start(ctx, binary, args, cpus, nil, stderr)
-	if err != nil {
-		return nil, err
-	}
-	for _, token := range append(tokens, "") {
-		if _, err := io.WriteString(p.stdin, token+"\n"); err != nil {
-			p.stop()
-			return nil, fmt.Errorf("%w: %w", errCeilingStart, err)
-		}
-	}
-	server := &ceilingServer{process: p}
-	if err := firstLine(p.stdout, &server.addresses); err != nil {
-		p.stop()
-		return nil, fmt.Errorf("%w: %w", errCeilingStart, err)
-	}
-	return server, nil
-}
-
-// firstLine reads one line of JSON, for startTimeout at most, and drops whatever follows it.
-func firstLine(from io.ReadCloser, into any) error {
-	return lineWithin(context.Background(), startTimeout, from, into)
-}
-
-// lineWithin reads one line of JSON within the timeout, or until ctx ends, and drops whatever follows it.
-func lineWithin(ctx context.Context, timeout time.Duration, from io.ReadCloser, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { from.Close() })()
-	reader := bufio.NewReader(from)
-	line, err := reader.ReadSlice('\n')
-	if err != nil {
-		return fmt.Errorf("reading its first line: %w", err)
-	}
-	if err := json.Unmarshal(line, into); err != nil {
-		return fmt.Errorf("reading its first line: %w", err)
-	}
-	go func() { _, _ = io.Copy(io.Discard, reader) }() // ends with the process
-	return nil
-}
-
-// untilEnd serves until the parent has gone, with which in ends, or what is served has failed. Nothing more is said by
-// then: what a scanner has read of in already is no loss.
-func untilEnd(ctx context.Context, in io.Reader, failed <-chan error) error {
-	ended := make(chan struct{})
+// awaitParent blocks a child until its standard input or ctx ends.
+func awaitParent(ctx context.Context, in io.Reader) {
+	ctx, cancel := context.WithCancel(ctx)
 	go func() {
-		defer close(ended)
-		_, _ = io.Copy(io.Discard, in) // the end is what matters, however it comes
+		defer cancel()
+		_, _ = io.Copy(io.Discard, in) // an error also means that the parent is gone
 	}()
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
-		return nil
-	case err := <-failed:
-		return err
+	<-ctx.Done()
+}
+
+// serveLoopback serves a ceiling's handler on a free port. The generator counts any errors.
+func serveLoopback(handler fasthttp.RequestHandler) (address string, stop func(), err error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", nil, fmt.Errorf("listening on loopback: %w", err)
 	}
+	server := &fasthttp.Server{
+		Handler: handler, ReadTimeout: maxRun, WriteTimeout: time.Minute, // connections idle during the other subjects' turns
+		MaxRequestBodySize: 1 << 20, Concurrency: 2 * load.MaxConnections, CloseOnShutdown: true, Logger: log.New(io.Discard, "", 0),
+	}
+	go func() { _ = server.Serve(listener) }()
+	return listener.Addr().String(), func() { listener.Close() }, nil
 }

@@ -1,380 +1,255 @@
 package bench
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"runtime"
-	"slices"
-	"strconv"
 	"time"
 
-	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/bench/load"
-	"github.com/deputy-id/deputy/bench/report"
-	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/bench/result"
+	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/tokens"
 )
 
-// subject is one thing that takes its turn in every round.
-type subject struct {
-	name      string
-	ceiling   Ceiling // "" for what is measured
-	generator *load.Generator
-	pid       int // 0 where the server isn't a child of the run
-	warmUp    *load.Sample
-	total     *load.Sample
-	rates     []float64 // of each round
+// Workload names what Run measures.
+type Workload string
 
-	// refill, if set, is called before each turn and is not part of it.
-	refill func(ctx context.Context, turn time.Duration) error
+// The workloads of Run.
+const (
+	WorkloadMint       Workload = "mint"
+	WorkloadIntrospect Workload = "introspect"
+)
+
+// Defaults and bounds of Options.
+const (
+	DefaultConcurrency = 64
+	DefaultDuration    = 10 * time.Second
+	DefaultWarmTokens  = 256
+	MaxWarmTokens      = 10_000
+	MaxPolicies        = 900
+
+	coldSubject = "introspect, cold"
+	// coldSpare is the number of tokens that a cold turn gets for each signature that can be verified in it.
+	coldSpare = 1.25
+)
+
+// Options configure Run.
+type Options struct {
+	Host
+	Turns
+	// Without a Client, the run starts one server in memory and pins it to one core. The targets apply only then.
+	Remote
+	Workload Workload
+	Profile  string // file for a CPU profile of the run's own server
+
+	WarmTokens int  // introspect: distinct tokens
+	Cold       bool // introspect: every token is new to the node
+
+	SecretOnly bool                // mint: leave out private_key_jwt and DPoP
+	SigningAlg identity.SigningAlg // mint: "" means EdDSA
+	Policies   int                 // mint: additional policies; every tenth applies to each mint
 }
 
-// layout says which CPUs serve and which generate. Nothing is pinned where either is empty.
-type layout struct {
-	server    []int
-	generator []int
+func (o *Options) check() error {
+	o.WarmTokens = cmp.Or(o.WarmTokens, DefaultWarmTokens)
+	mint := o.Workload == WorkloadMint
+	return cmp.Or(
+		refuse(!mint && o.Workload != WorkloadIntrospect, "the workload must be mint or introspect"),
+		refuse(mint && o.Cold, "--cold applies only to introspect"),
+		refuse(!mint && (o.Policies != 0 || o.SigningAlg != "" || o.SecretOnly), "--policies, --signing-alg and --secret-only apply only to mint"),
+		refuse(o.Client != nil && (o.Cold || o.Policies != 0), "--cold and --policies need --self"),
+		refuse(o.Client != nil && o.Profile != "", "--cpu-profile needs --self; running nodes serve profiles at their ops listener"),
+		within("--policies", o.Policies, 0, MaxPolicies),
+		within("--tokens", o.WarmTokens, 1, MaxWarmTokens),
+		o.Turns.check(DefaultTurns(), maxRun),
+	)
 }
 
-func (l layout) pinned() bool { return len(l.server) > 0 }
-
-// plan gives the server one core of its own, the last one, as interrupts favour the first, and the generator
-// all the others. With a single core, or for nodes that run elsewhere, nothing is pinned.
-func plan(self bool) (layout, error) {
-	cpus, err := allowedCPUs()
-	if err != nil || !self || len(cpus) < 2 {
-		return layout{}, err
-	}
-	last := len(cpus) - 1
-	return layout{server: cpus[last:], generator: cpus[:last]}, nil
-}
-
-// pin keeps this process off the measured core, as far as it is to be pinned at all. The function it returns
-// undoes that.
-func (l layout) pin() (restore func(), err error) {
-	if !l.pinned() {
-		return func() {}, nil
-	}
-	if err := pinSelf(l.generator); err != nil {
+// Run measures the throughput of mints or introspections in turns with their ceilings.
+func Run(ctx context.Context, o Options) (*result.Result, error) {
+	if err := o.check(); err != nil {
 		return nil, err
 	}
-	before := runtime.GOMAXPROCS(len(l.generator))
-	return func() {
-		runtime.GOMAXPROCS(before)
-		// Failing would only leave this process on fewer CPUs than it might have.
-		_ = pinSelf(append(slices.Clone(l.generator), l.server...))
-	}, nil
+	s := setup{serverOptions: serverOptions{Host: o.Host, remote: o.Remote}, pinned: o.Client == nil, alg: o.SigningAlg}
+	if o.Cold {
+		s.count = 2 // a node caches the tokens that it signs, so a second node mints them
+	}
+	return s.run(ctx, (&throughput{o: o, plan: schedule{Turns: o.Turns}}).measure)
 }
 
-// Run measures a workload and its ceilings, and cleans up after itself. Where only the cleaning up fails, it
-// returns the report as well as the error.
-func Run(ctx context.Context, o Options) (_ *Report, err error) {
-	o.setDefaults()
-	if err := o.validate(); err != nil {
+// throughput is the state of one Run.
+type throughput struct {
+	*testbed
+	o        Options
+	plan     schedule // the target compares the first subject with the last
+	about    string
+	target   float64
+	exchange *result.Exchange
+	cold     pool
+
+	signRates  []float64 // bare signatures per second, by round
+	verifyRate float64   // bare verifications per second
+}
+
+func (t *throughput) measure(ctx context.Context, b *testbed) (*result.Result, error) {
+	t.testbed = b
+	prepare := t.prepareMint
+	if t.o.Workload == WorkloadIntrospect {
+		prepare = t.prepareIntrospect
+	}
+	if err := prepare(ctx); err != nil {
 		return nil, err
 	}
-	cpus, err := plan(o.Client == nil)
+	if err := b.warmUp(ctx, &t.plan); err != nil {
+		return nil, err
+	}
+	profiled := profile(ctx, t.o.Profile, b.own[:min(1, len(b.own))], t.o.Duration*time.Duration(len(t.plan.subjects)))
+	if err := b.takeTurns(ctx, &t.plan); err != nil && ctx.Err() == nil {
+		return nil, err
+	}
+	return t.result(), cmp.Or(ctx.Err(), profiled())
+}
+
+func (t *throughput) addSubject(name string, op load.Operation) *subject {
+	s := &subject{name: name, nodes: t.nodes, op: op}
+	if t.own != nil {
+		s.nodes, s.server = t.nodes[:1], t.own[0].process
+	}
+	t.plan.subjects = append(t.plan.subjects, s)
+	return s
+}
+
+func (t *throughput) prepareMint(ctx context.Context) error {
+	t.about, t.target = "Tokens by client_credentials, beside an HTTP handler that only signs.", MintTarget
+	plain := t.addSubject("mint", t.mint())
+	if t.o.Policies > 0 {
+		plain.name, t.target = fmt.Sprintf("mint under %d policies more", t.o.Policies), PoliciesTarget
+	}
+	if err := t.addPolicies(ctx, t.o.Policies); err != nil {
+		return err
+	}
+	ceilings, exchange, err := t.startCeilings(ctx, plain.op, CeilingOptions{Kinds: []string{ceilingEmpty, ceilingSign}, SigningAlg: t.o.SigningAlg})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r := run{Options: o, cpus: cpus}
-	defer func() { err = errors.Join(err, r.close()) }()
-	if err := r.prepare(ctx); err != nil {
-		return nil, err
-	}
-	restore, err := cpus.pin()
-	if err != nil {
-		return nil, err
-	}
-	defer restore()
-	if err := r.measure(ctx); err != nil {
-		return nil, err
-	}
-	return r.report()
-}
-
-// run is one benchmark under way.
-type run struct {
-	Options
-	cpus     layout
-	self     *process
-	pair     *ownCluster // in place of self, where tokens must come from another node
-	ops      string      // ops listener of self
-	ceilings *ceilingServer
-	fixture  *fixture
-	subjects []*subject // what is measured first
-	signRate []float64
-	shape    shape
-
-	verifyMicros float64 // one bare signature check
-	cold         *coldTokens
-}
-
-// shape is the size of one exchange with the measured server, which the ceilings copy.
-type shape struct {
-	Request  int `json:"request_bytes"`
-	Response int `json:"response_bytes"` // with the head
-	Body     int `json:"body_bytes"`
-	Token    int `json:"token_bytes"`
-}
-
-// prepare brings up what is missing, makes the fixture and looks at one exchange.
-func (r *run) prepare(ctx context.Context) error {
-	if r.Client == nil {
-		begin := r.startSelf
-		if r.Cold {
-			begin = r.startPair
-		}
-		if err := begin(ctx); err != nil {
+	if !t.o.SecretOnly {
+		asserted, bound, err := t.mintWithKey(ctx)
+		if err != nil {
 			return err
 		}
+		t.addSubject("mint, private_key_jwt", asserted)
+		t.addSubject("mint, DPoP", bound)
+		t.verifyRate = verifyRate(exchange.Token)
 	}
-	nodes, err := nodeAddresses(r.Client)
+	t.exchange, t.plan.subjects = exchange, append(t.plan.subjects, ceilings...)
+	t.plan.afterRound = func() error {
+		rate, err := fetchSignRate(ctx, ceilings[0].nodes[0].Address, t.plan.round()/2)
+		if err == nil {
+			t.signRates = append(t.signRates, rate)
+		}
+		return err
+	}
+	return nil
+}
+
+func (t *throughput) prepareIntrospect(ctx context.Context) error {
+	t.about, t.target = "Introspection of tokens seen before, beside an HTTP handler that only looks them up.", IntrospectTarget
+	minters := t.nodes
+	if t.o.Cold {
+		minters = t.nodes[1:]
+	}
+	warm, err := t.mintPool(ctx, minters, t.mint(), t.o.WarmTokens)
 	if err != nil {
 		return err
 	}
-	if r.fixture, err = newFixture(ctx, r.Client, r.SigningAlg); err != nil {
-		return err
-	}
-	if err := r.addPolicies(ctx); err != nil {
-		return err
-	}
-	count := 1
-	if r.Workload == WorkloadIntrospect {
-		count = r.WarmTokens
-	}
-	r.Logger.Info("minting tokens to begin with", "count", count)
-	var minted []string
-	if r.Cold {
-		minted, err = harvest(ctx, r.other(), r.fixture.mintRequest(), count)
+	op := t.introspect(warm.cycle)
+	o := CeilingOptions{Kinds: []string{ceilingEmpty, ceilingLookup}, tokens: warm.tokens}
+	if t.o.Cold {
+		t.addCold(minters)
+		o.Kinds[1] = ceilingVerify
+		if o.VerifyKey, err = t.signingKey(ctx, warm.tokens[0]); err != nil {
+			return err
+		}
 	} else {
-		minted, err = r.fixture.mint(ctx, count)
+		t.addSubject("introspect", op)
 	}
-	if err != nil {
-		return err
-	}
-	measured := load.Target{Requests: [][]byte{r.fixture.mintRequest()}, Expect: []byte(`"access_token"`)}
-	kinds := []Ceiling{CeilingEmpty, CeilingSign}
-	if r.Workload == WorkloadIntrospect {
-		measured = load.Target{Expect: []byte(`"active":true`)}
-		for _, token := range minted {
-			measured.Requests = append(measured.Requests, r.fixture.introspectRequest(token))
-		}
-		kinds = []Ceiling{CeilingEmpty, CeilingLookup}
-		if r.Cold {
-			kinds = []Ceiling{CeilingEmpty, CeilingVerify}
-		}
-	}
-	measured.Addresses = nodes
-	if err := r.probe(ctx, measured, len(minted[0])); err != nil {
-		return err
-	}
-	r.Logger.Info("starting the ceilings", "body_bytes", r.shape.Body, "token_bytes", r.shape.Token)
-	sizes := CeilingOptions{Kinds: kinds, BodyBytes: r.shape.Body, TokenBytes: r.shape.Token, SigningAlg: r.SigningAlg}
-	if r.Cold {
-		if sizes.VerifyKey, err = r.verifyKey(ctx, minted[0]); err != nil {
-			return err
-		}
-	}
-	if r.ceilings, err = startCeilings(ctx, r.Binary, sizes, minted, r.cpus.server, r.Stderr); err != nil {
-		return err
-	}
-	pid := 0
-	switch {
-	case r.self != nil:
-		pid = r.self.pid()
-	case r.pair != nil:
-		pid = r.pair.nodes[0].pid()
-	}
-	if r.Cold {
-		if err := r.addCold(measured, pid); err != nil {
-			return err
-		}
-	} else if err := r.add(r.title(), "", measured, pid); err != nil {
-		return err
-	}
-	if r.Workload == WorkloadMint && !r.SecretOnly {
-		if err := r.addProving(ctx, measured, pid); err != nil {
-			return err
-		}
-	}
-	for _, kind := range kinds {
-		ceiling := load.Target{Addresses: []string{r.ceilings.addresses[kind]}, Requests: measured.Requests}
-		if err := r.add("ceiling: "+ceilingTitles[kind], kind, ceiling, r.ceilings.pid()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// title is how reports call what is measured.
-func (r *run) title() string {
-	if r.Policies == 0 {
-		return string(r.Workload)
-	}
-	return fmt.Sprintf("%s under %d policies more", r.Workload, r.Policies)
-}
-
-// ceilingTitles are how reports call the ceilings.
-var ceilingTitles = map[Ceiling]string{
-	CeilingEmpty:  "empty handler",
-	CeilingSign:   "handler + sign",
-	CeilingVerify: "handler + verify",
-	CeilingLookup: "handler + cached lookup",
-}
-
-func (r *run) startSelf(ctx context.Context) error {
-	r.Logger.Info("starting a server of its own", "cpus", r.cpus.server)
-	var err error
-	if r.self, err = start(ctx, r.Binary, []string{"bench", "self-server"}, r.cpus.server, nil, r.Stderr); err != nil {
-		return err
-	}
-	var address selfAddress
-	if err := firstLine(r.self.stdout, &address); err != nil {
-		return fmt.Errorf("the server did not come up: %w", err)
-	}
-	r.ops = address.Ops
-	r.Client, err = client.New(client.Options{Addresses: []string{address.Public}, Token: address.Token, UserAgent: "deputy-bench"})
+	ceilings, exchange, err := t.startCeilings(ctx, op, o)
+	t.exchange, t.plan.subjects = exchange, append(t.plan.subjects, ceilings...)
 	return err
 }
 
-// probe makes one exchange, so that the ceilings can answer as many bytes, and so that a server that refuses
-// the load is found out before it is measured.
-func (r *run) probe(ctx context.Context, t load.Target, tokenBytes int) error {
-	c, err := load.Dial(ctx, t.Addresses[0], nil)
-	if err != nil {
+// addCold adds introspection of tokens that the minters sign before each turn.
+func (t *throughput) addCold(minters []load.Node) {
+	t.about, t.target = "Introspection of unseen tokens, beside an HTTP handler that only verifies them.", ColdTarget
+	t.verifyRate = verifyRate(t.tokenBytes)
+	t.addSubject(coldSubject, t.introspect(t.cold.next)).before = func(ctx context.Context, turn time.Duration) error {
+		fresh, err := t.mintPool(ctx, minters, t.mint(), max(1, int(coldSpare*t.verifyRate*turn.Seconds())))
+		if err == nil {
+			t.cold.tokens = fresh.tokens
+			t.cold.taken.Store(0)
+		}
 		return err
 	}
-	defer c.Close()
-	if err := c.Until(time.Now().Add(load.DefaultTimeout)); err != nil {
-		return fmt.Errorf("probing %s: %w", t.Addresses[0], err)
-	}
-	status, body, err := c.Exchange(t.Requests[0])
-	if err != nil {
-		return fmt.Errorf("probing %s: %w", t.Addresses[0], err)
-	}
-	if status != 200 || !bytes.Contains(body, t.Expect) {
-		var refusal wire.OAuthError
-		_ = json.Unmarshal(body, &refusal) // for the message only
-		return fmt.Errorf("probing %s: answered %d %s %s", t.Addresses[0], status, refusal.Error, refusal.Description)
-	}
-	r.shape = shape{Request: len(t.Requests[0]), Response: c.ResponseBytes(), Body: len(body), Token: tokenBytes}
-	return nil
 }
 
-func (r *run) add(name string, kind Ceiling, t load.Target, pid int) error {
-	g, err := load.NewTargetGenerator(t, r.Concurrency)
+// signingKey returns the public key of a token as the x of a JWK.
+func (t *throughput) signingKey(ctx context.Context, token string) (string, error) {
+	claims, err := tokens.Decode([]byte(token))
 	if err != nil {
-		return err
+		return "", fmt.Errorf("reading a token: %w", err)
 	}
-	r.subjects = append(r.subjects, &subject{name: name, ceiling: kind, generator: g, pid: pid, total: load.NewSample(1)})
-	return nil
-}
-
-// measure warms every subject up and then lets them take turns. The order rotates, so that none always comes
-// after the same other one.
-func (r *run) measure(ctx context.Context) error {
-	for _, s := range r.subjects {
-		r.Progress.Show(report.Tick{Phase: "warming up", Subject: s.name, Total: r.WarmUp})
-		var err error
-		if s.warmUp, err = r.turn(ctx, s, r.WarmUp); err != nil {
-			return err
+	published, err := t.publishedKeys(ctx)
+	for _, key := range published.Keys {
+		if key.KeyID == claims.KID {
+			return key.X, nil
 		}
 	}
-	defer r.Progress.Done()
-	profiled := r.profile(ctx)
-	round := r.Duration / time.Duration(r.Rounds)
-	r.Logger.Info("measuring", "rounds", r.Rounds, "about", r.Duration*time.Duration(len(r.subjects)))
-	for n := range r.Rounds {
-		for i := range r.subjects {
-			s := r.subjects[(n+i)%len(r.subjects)]
-			result, err := r.turn(ctx, s, round)
-			if err != nil {
-				return err
-			}
-			s.rates = append(s.rates, result.Rate())
-			s.total.Add(result)
-			r.show(n, s.name, result)
-		}
-		if r.Workload == WorkloadMint {
-			rate, err := r.ceilings.signRate(ctx, round/2)
-			if err != nil {
-				return err
-			}
-			r.signRate = append(r.signRate, rate)
-		}
-		r.Logger.Debug("round done", "round", n+1, "of", r.Rounds, "ratio", r.ratios()[n])
-	}
-	return <-profiled
+	return "", cmp.Or(err, fmt.Errorf("key %.64s is not published", claims.KID))
 }
 
-func (r *run) turn(ctx context.Context, s *subject, duration time.Duration) (*load.Sample, error) {
-	if s.refill != nil {
-		if err := s.refill(ctx, duration); err != nil {
-			return nil, err
+func (t *throughput) result() *result.Result {
+	r := t.plan.result(string(t.o.Workload), t.about)
+	r.Exchange = t.exchange
+	pinned, ceiling := t.serverCPUs != nil, t.plan.subjects[len(t.plan.subjects)-1]
+	for i, s := range t.plan.subjects {
+		if s.ceiling == "" {
+			r.Subjects[i].Shares = []result.Share{s.shareOf(ceiling)}
+		}
+		switch reason := starvation(&r.Subjects[i], pinned); {
+		case reason == "":
+		case s.ceiling == ceilingEmpty: // no ratio depends on it
+			note(r, "%s", reason)
+		default:
+			r.Verdict.Reasons = append(r.Verdict.Reasons, reason)
 		}
 	}
-	before := r.cpuOf(s)
-	result, err := s.generator.RunClosed(ctx, duration)
-	if err != nil {
-		return nil, fmt.Errorf("loading %s: %w", s.name, err)
+	share := &r.Subjects[0].Shares[0]
+	share.Target = &t.target
+	if pinned {
+		share.Met = new(share.Rounds.Median >= t.target)
+	} else {
+		note(r, "nothing was pinned, so the ratio is not that of one server core; use --self on two or more CPUs")
 	}
-	result.ServerCPU = r.cpuOf(s) - before
-	return result, nil
+	if (share.Rounds.High-share.Rounds.Low)/2 > share.Rounds.Median/10 {
+		note(r, "the rounds differ by more than a tenth either way; repeat the run on a quiet machine")
+	}
+	if n := t.cold.reused.Load(); n > 0 {
+		note(r, "%d requests reused a token, because too few were minted in advance", n)
+	}
+	if t.o.Profile != "" {
+		note(r, "the server was profiled, which slows it by a few percent")
+	}
+	if t.signRates != nil {
+		r.Subjects = append(r.Subjects, bare("bare Ed25519 signature", "bare sign", t.signRates...))
+	}
+	if t.verifyRate > 0 {
+		r.Subjects = append(r.Subjects, bare("bare Ed25519 verification", "bare verify", t.verifyRate))
+	}
+	return r
 }
 
-func (r *run) cpuOf(s *subject) time.Duration {
-	if s.pid == 0 {
-		return 0
-	}
-	return load.ProcessCPU(s.pid)
-}
-
-// ratios are, round by round, what was measured to the ceiling that the target speaks of: the last subject.
-func (r *run) ratios() []float64 {
-	return ratiosOf(r.subjects[0].rates, r.subjects[len(r.subjects)-1].rates)
-}
-
-// close ends and removes all that prepare made.
-func (r *run) close() error {
-	for _, s := range r.subjects {
-		s.generator.Close()
-	}
-	if r.ceilings != nil {
-		r.ceilings.stop()
-	}
-	var err error
-	if r.pair != nil {
-		return r.pair.close()
-	}
-	if r.self != nil {
-		r.self.stop() // and with it whatever was made there
-	} else if r.fixture != nil {
-		err = r.fixture.remove(context.Background()) // bounded by itself; also after an interrupt
-	}
-	return err
-}
-
-// signRate asks the ceilings' process to sign for so long with nothing else to do.
-func (s *ceilingServer) signRate(ctx context.Context, duration time.Duration) (float64, error) {
-	c, err := load.Dial(ctx, s.addresses[CeilingEmpty], nil)
-	if err != nil {
-		return 0, err
-	}
-	defer c.Close()
-	duration = min(duration, longestSignRate)
-	if err := c.Until(time.Now().Add(duration + load.DefaultTimeout)); err != nil {
-		return 0, fmt.Errorf("measuring the bare signature: %w", err)
-	}
-	request := fmt.Sprintf("GET %s?ms=%d HTTP/1.1\r\nHost: ceiling.invalid\r\n\r\n", signRatePath, duration.Milliseconds())
-	status, body, err := c.Exchange([]byte(request))
-	if err != nil {
-		return 0, fmt.Errorf("measuring the bare signature: %w", err)
-	}
-	rate, err := strconv.ParseFloat(string(body), 64)
-	if status != 200 || err != nil {
-		return 0, fmt.Errorf("measuring the bare signature: answered %d", status)
-	}
-	return rate, nil
+// bare is a ceiling without a server, which has only a rate.
+func bare(name, kind string, rates ...float64) result.Subject {
+	return result.Subject{Name: name, Role: result.RoleCeiling, Ceiling: kind, Rate: result.Median(rates), Rounds: new(result.SpreadOf(rates))}
 }

@@ -48,14 +48,6 @@ const (
 	maxScaleObjects = 50_000_000
 )
 
-// boundOption gives a zero option its default and checks its range.
-func boundOption[T cmp.Ordered](name string, value *T, fallback, low, high T) error {
-	if *value = cmp.Or(*value, fallback); *value >= low && *value <= high {
-		return nil
-	}
-	return fmt.Errorf("%s is %v; it must be between %v and %v", name, *value, low, high)
-}
-
 func (o *ScaleOptions) check() error {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if err := errors.Join(

@@ -62,28 +62,24 @@ func Restart(ctx context.Context, o RestartOptions) (_ *RestartReport, err error
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	var servers [2]*ownCluster // full and empty
-	var apis [2]*client.Client
+	var servers [2]*servers // full and empty
 	for i := range servers {
-		if servers[i], err = startOwnCluster(ctx, ownClusterOptions{binary: o.Binary, parent: o.Folder, nodes: 1}); err != nil {
+		if servers[i], err = startServers(ctx, serverOptions{Host: Host{Binary: o.Binary}, folder: o.Folder, count: 1}); err != nil {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, servers[i].close()) }()
-		if apis[i], err = servers[i].client(); err != nil {
-			return nil, err
-		}
 	}
-	node := servers[0].nodes[0]
+	node := servers[0].own[0]
 	// At its peak, the folder holds the log and three snapshots.
 	disk := 256<<20 + int64(o.Agents)*1200 + int64(o.Delegations)*900 + int64(o.Revocations)*550
 	if err := o.require("disk in "+node.spec.DataDir, disk, freeDisk(node.spec.DataDir)); err != nil {
 		return nil, err
 	}
 	r := &RestartReport{Environment: environmentOf(), Agents: o.Agents, Delegations: o.Delegations, Revocations: o.Revocations, Target: restartTarget}
-	if r.Loaded, err = o.fillServer(ctx, apis[0]); err != nil {
+	if r.Loaded, err = o.fillServer(ctx, servers[0].Client); err != nil {
 		return nil, err
 	}
-	status, err := apis[0].Freshness(ctx)
+	status, err := servers[0].Client.Freshness(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading the applied index: %w", err)
 	}
@@ -93,7 +89,7 @@ func Restart(ctx context.Context, o RestartOptions) (_ *RestartReport, err error
 	}
 	o.Logger.Info("restarting", "snapshot", report.Bytes(r.SnapshotBytes), "later_log_entries", r.TailEntries)
 	began := time.Now()
-	if err := servers[0].launch(ctx, node); err != nil {
+	if err := servers[0].launch(ctx, node, readyTimeout); err != nil {
 		return nil, err
 	}
 	r.Seconds, r.Resident, r.Peak = time.Since(began).Seconds(), processBytes(node.pid(), "VmRSS:"), processBytes(node.pid(), "VmHWM:")
@@ -103,7 +99,7 @@ func Restart(ctx context.Context, o RestartOptions) (_ *RestartReport, err error
 		// HTTP needs longer rounds than calls in one process.
 		rates, err := measurePair(max(1, o.Rounds/4), func(side int) (float64, error) {
 			run, err := Drive(ctx, DriveOptions{
-				Workload: string(workload), Client: apis[side], Token: servers[side].token,
+				Workload: string(workload), Remote: Remote{Client: servers[side].Client, Token: servers[side].Token},
 				Closed: true, Connections: restartConnections, Duration: 5 * o.Round, WarmUp: o.Round,
 			})
 			if err != nil {

@@ -90,7 +90,7 @@ func (s *scaleRun) lookUp(ctx context.Context) error {
 		principal, agent := p.pair(i % s.Delegations)
 		lists[i] = []identity.Handle{
 			identity.SessionHandle(p.id(identity.PrefixSession)), identity.DelegationHandle(p.id(identity.PrefixDelegation)),
-			identity.AgentHandle(agentName(agent), uint64(i)), identity.PrincipalHandle(principalID(principal), uint64(i)),
+			identity.AgentHandle(p.agentName(agent), uint64(i)), identity.PrincipalHandle(p.principalID(principal), uint64(i)),
 			identity.CredentialHandle(p.id(identity.PrefixCredential)), identity.KeyHandle("NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs"),
 		}
 	}
@@ -231,10 +231,10 @@ func newStoreMinter(s *scaleStore) (*storeMinter, error) {
 	minter.SetSigner(signer)
 	m := &storeMinter{scaleStore: s, engine: policy.NewEngine(), minter: minter, token: make([]byte, 0, 4096)}
 	for n := range s.agents {
-		m.agentNames = append(m.agentNames, agentName(n))
+		m.agentNames = append(m.agentNames, s.agentName(n))
 	}
 	for n := range s.principals {
-		m.principalIDs = append(m.principalIDs, principalID(n))
+		m.principalIDs = append(m.principalIDs, s.principalID(n))
 	}
 	m.keys, err = tokens.NewKeyring([]identity.SigningKey{signer.SigningKey("bench", s.now)})
 	return m, err

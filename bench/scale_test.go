@@ -152,21 +152,19 @@ func TestThePopulationIsValidAndRefersToItself(t *testing.T) {
 }
 
 func TestLoadCountsWhatWasThereAndWhatWasRefused(t *testing.T) {
-	l := &loading{stage: bulkStage{kind: "agent", count: 4}, told: time.Now()}
-	l.setDefaults()
+	l := new(Loaded)
 
 	require.NoError(t, l.count(&wire.BulkAnswer{Created: 1, Refused: 2, Items: []wire.BulkOutcome{
 		{Status: 201}, {Status: 409, Code: identity.CodeAlreadyExists}, {Status: 403, Code: identity.CodeForbidden},
 	}}))
 
-	require.Equal(t, 1, l.outcome.Created)
-	require.Equal(t, 1, l.outcome.Existing)
-	require.Equal(t, map[identity.Code]int{identity.CodeForbidden: 1}, l.outcome.Refused)
+	require.Equal(t, 1, l.Created)
+	require.Equal(t, 1, l.Existing)
+	require.Equal(t, map[identity.Code]int{identity.CodeForbidden: 1}, l.Refused)
 }
 
 func TestALoadThatAchievesNothingStops(t *testing.T) {
-	l := &loading{stage: bulkStage{kind: "agent", count: 4}, told: time.Now()}
-	l.setDefaults()
+	l := new(Loaded)
 	err := l.count(&wire.BulkAnswer{Refused: 1, Items: []wire.BulkOutcome{
 		{Pointer: "/agents/0", Status: 422, Code: identity.CodeValidation, Detail: "the agent is not valid"},
 	}})

@@ -12,8 +12,7 @@ import (
 func TestWritesTakeTurnsWithBareRaft(t *testing.T) {
 	t.Parallel()
 	r, err := Writes(t.Context(), WriteOptions{
-		Binary: deputy(t), Folder: t.TempDir(), Callers: 12, Duration: 400 * time.Millisecond, WarmUp: 100 * time.Millisecond, Rounds: 2,
-		Stderr: t.Output(),
+		Host: host(t), Folder: t.TempDir(), Turns: shortTurns,
 	})
 	require.NoError(t, err)
 	require.NoError(t, r.Check())
@@ -36,29 +35,28 @@ func TestWritesTakeTurnsWithBareRaft(t *testing.T) {
 
 func TestBareRaftReallyReplicatesWhatItAcknowledges(t *testing.T) {
 	t.Parallel()
-	r, err := startRawRaft(t.Context(), deputy(t), t.TempDir(), 3, 100, t.Output())
+	b := &testbed{servers: &servers{serverOptions: serverOptions{Host: host(t)}, dir: t.TempDir()}}
+	members, err := b.startBareRaft(t.Context(), 3, 100)
+	for _, cleanup := range b.cleanups {
+		t.Cleanup(cleanup)
+	}
 	require.NoError(t, err)
-	defer func() { require.NoError(t, r.close()) }()
 
-	driven, err := r.drive(t.Context(), 4, 200*time.Millisecond)
+	sample, err := members[0].drive(t.Context(), 4, 200*time.Millisecond)
 	require.NoError(t, err)
-	require.Positive(t, driven.Applied)
-	require.Zero(t, driven.Failed)
+	require.Positive(t, sample.Total().Completed)
+	require.Zero(t, sample.Total().Failed)
 
 	// Without a majority nothing more is acknowledged.
-	for n := range r.members {
-		if n != r.leader {
-			r.members[n].kill()
-		}
-	}
-	status, _, err := getOnce(t.Context(), r.http[r.leader], raftApplyPath, raftApplyWait)
-	require.NoError(t, err)
+	members[1].process.kill()
+	members[2].process.kill()
+	status, _ := ask(t, members[0].HTTP, get("/"))
 	require.Equal(t, 503, status)
 }
 
 func TestLatencyIsMeasuredAtHalfOfTheMaximumBesideCeilings(t *testing.T) {
 	r, err := MeasureLatency(t.Context(), LatencyOptions{
-		Binary: deputy(t), Connections: 4, Runs: 2, Duration: 200 * time.Millisecond, Maximum: 200 * time.Millisecond, WarmUp: 50 * time.Millisecond,
+		Host: host(t), Connections: 4, Runs: 2, Duration: 200 * time.Millisecond, Maximum: 200 * time.Millisecond, WarmUp: 50 * time.Millisecond,
 		MaxLag: time.Second,
 	})
 	require.NoError(t, err)
@@ -86,21 +84,4 @@ func TestLatencyIsMeasuredAtHalfOfTheMaximumBesideCeilings(t *testing.T) {
 	require.Equal(t, want, names, "the same in every run, whatever its rates")
 	require.Len(t, r.SLO.Objectives, 4)
 	require.Equal(t, (r.SLO.Objectives[0].Met || r.SLO.Objectives[1].Met) && (r.SLO.Objectives[2].Met || r.SLO.Objectives[3].Met), r.SLO.Met)
-}
-
-func TestColdIntrospectionIsOfTokensThatAnotherNodeHasMinted(t *testing.T) {
-	o := Options{
-		Workload: WorkloadIntrospect, Cold: true, Binary: deputy(t), Concurrency: 2, Duration: 200 * time.Millisecond,
-		WarmUp: 50 * time.Millisecond, Rounds: 2, WarmTokens: 4, Stderr: t.Output(),
-	}
-	report, err := Run(t.Context(), o)
-	require.NoError(t, err)
-
-	require.Equal(t, coldSubject, report.Subjects[0].Name)
-	require.Equal(t, CeilingVerify, report.Subjects[len(report.Subjects)-1].Ceiling)
-	require.InDelta(t, ColdTarget, report.Ratio.Target, 1e-9)
-	for _, s := range report.Subjects {
-		require.Positive(t, s.Succeeded, s.Name)
-		require.Zero(t, s.Failed, "%s: %v", s.Name, s.Failures)
-	}
 }

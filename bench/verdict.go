@@ -2,30 +2,50 @@ package bench
 
 import (
 	"fmt"
-	"runtime"
 	"time"
 
 	"github.com/deputy-id/deputy/bench/load"
+	"github.com/deputy-id/deputy/bench/report"
+	"github.com/deputy-id/deputy/bench/result"
 )
 
-// starved is the share of its CPUs from which on a generator is taken to have been the bottleneck.
-const starved = 0.9
+const (
+	// maxErrorShare is the share of a subject's requests that may fail or be skipped in a valid run.
+	maxErrorShare = 0.01
+	// maxFaultErrorShare replaces it in a run that kills or stalls a node on purpose.
+	maxFaultErrorShare = 0.5
 
-// generatorCPUs is how many CPUs the generator may use.
-func generatorCPUs() int { return runtime.GOMAXPROCS(0) }
+	// busy and saturated are shares of a process's CPUs. A busy generator distorts latencies, and a saturated one limits throughput.
+	busy      = 0.90
+	saturated = 0.95
+)
 
-// invalid says why the figures of a run are the generator's and not the servers'.
-func invalid(s *load.Sample, share float64, maxLag time.Duration) (reasons []string) {
-	if share >= starved {
-		reasons = append(reasons, fmt.Sprintf("the generator used %.0f %% of its CPUs: it was the bottleneck; give it more of them or ask for less", 100*share))
+func note(r *result.Result, format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+// excessFailures describes the subjects that lost more than the allowed share of their requests. These reasons come
+// first in a verdict.
+func excessFailures(subjects []result.Subject, allowed float64) (reasons []string) {
+	for _, s := range subjects {
+		lost := s.Counts.Failed + s.Counts.Skipped
+		if share := float64(lost) / float64(max(s.Counts.Offered, 1)); share > allowed {
+			reasons = append(reasons, fmt.Sprintf("%s: %d of %d requests failed or were skipped (%s; the limit is %s)",
+				s.Name, lost, s.Counts.Offered, report.Percent(share), report.Percent(allowed)))
+		}
 	}
-	if loop := s.Busiest.Seconds() / s.Elapsed.Seconds(); loop >= starved {
-		reasons = append(reasons, fmt.Sprintf("a thread of the generator had something to do for %.0f %% of the time, and answers waited for it: give it more CPUs or more connections, or ask for less", 100*loop))
+	return reasons
+}
+
+// generatorFaults explains why a sample shows the generator's limits instead of the servers'.
+func generatorFaults(s *load.Sample, maxLag time.Duration) (reasons []string) {
+	if share := s.GeneratorShare(); share >= busy {
+		reasons = append(reasons, fmt.Sprintf("the generator used %.0f %% of its CPUs and was the bottleneck; give it more CPUs or lower the load", 100*share))
 	}
 	total := s.Total()
-	if total.Lag != nil && total.Lag.TotalCount() > 0 {
+	if total.Lag != nil {
 		if lag := time.Duration(total.Lag.ValueAtPercentile(99)); lag > maxLag {
-			reasons = append(reasons, fmt.Sprintf("the generator sent its requests late by itself: p99 of the lag is %s, above %s; what else runs on its CPUs?",
+			reasons = append(reasons, fmt.Sprintf("the generator sent requests late: p99 of the lag is %s, above %s; stop other work on its CPUs",
 				lag.Round(10*time.Microsecond), maxLag))
 		}
 	}
@@ -33,4 +53,15 @@ func invalid(s *load.Sample, share float64, maxLag time.Duration) (reasons []str
 		reasons = append(reasons, fmt.Sprintf("the generator skipped %d requests although connections were free", total.Missed))
 	}
 	return reasons
+}
+
+// starvation explains why a subject's throughput is not its server's limit, or returns "".
+func starvation(s *result.Subject, pinned bool) string {
+	switch {
+	case s.Bound:
+		return fmt.Sprintf("the generator was the bottleneck for %q: the server could do more than shown", s.Name)
+	case pinned && s.Server != nil && *s.Server < busy:
+		return fmt.Sprintf("%q had only %.0f %% of its core: something else ran there", s.Name, 100**s.Server)
+	}
+	return ""
 }

@@ -1,252 +1,115 @@
 package bench
 
 import (
-	"bytes"
 	"context"
-	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/deputy-id/deputy/bench/load"
 	"github.com/deputy-id/deputy/bench/result"
-	"github.com/deputy-id/deputy/tokens"
 )
 
 const (
-	// watchers is how many ended sessions are followed at a time.
-	watchers = 8
-	// watchBacklog is how many wait to be followed; beyond it they are counted and not followed.
-	watchBacklog = 10_000
-	// watchPatience is how long a node may take to refuse what was revoked elsewhere.
-	watchPatience = 15 * time.Second
-	// watchPause is between two questions to a node that still says yes.
-	watchPause = 200 * time.Microsecond
+	watchWorkers = 8
+	watchBacklog = 10_000                 // revocations that wait for a worker; more count as skipped
+	watchTimeout = 15 * time.Second       // until a node must refuse a token that was revoked elsewhere
+	watchPause   = 200 * time.Microsecond // between two introspections of the same token
 )
 
-var (
-	saysFenced    = []byte(`"fenced":true`)
-	saysCommitted = []byte(`"committed":true`)
-)
-
-// ended is a session that a node says has ended.
-type ended struct {
+// revokedToken is a revocation that a node has acknowledged.
+type revokedToken struct {
 	token string
-	node  int       // that said so
-	at    time.Time // when its answer was there
-	fence bool      // no node may act on it any more
+	node  int
+	at    time.Time
 }
 
-// prepareRevoke mints the sessions that will be ended.
-func prepareRevoke(ctx context.Context, d *drive) (*job, error) {
-	pool, err := d.pool(ctx, d.offers())
+// watcher introspects revoked tokens at the other nodes until they refuse them.
+type watcher struct {
+	drive   *drive
+	queue   chan revokedToken
+	tally   *load.Tally
+	started time.Time
+	drain   func() // closes the queue and waits for the workers; watchTimeout bounds that
+}
+
+func (d *drive) prepareRevoke(ctx context.Context) error {
+	p, err := d.pool(ctx, d.o.offers())
 	if err != nil {
-		return nil, err
+		return err
 	}
-	w := newWatch(d)
-	j := &job{operations: []string{"revoke"}, expected: make([]expectation, 1), evidence: newEvidence(), token: len(pool[0])}
-	var next atomic.Int64
-	j.work = func(int, int) load.Work {
-		return &revoking{ender: newEnder(d), take: func() string { return pool[int(next.Add(1)-1)%len(pool)] }, tell: w.follow}
+	w := &watcher{
+		drive: d, queue: make(chan revokedToken, watchBacklog), started: time.Now(),
+		tally: load.NewTally("from the answer to refusal at the other nodes"),
 	}
-	j.settle, j.stop = w.settle, w.end
-	return j, nil
-}
-
-// ender spells the end of a session.
-type ender struct {
-	before, after string
-	fence         bool
-	buf           []byte
-}
-
-func newEnder(d *drive) *ender {
-	query := ""
-	if d.Fenced {
-		query = "?wait=fenced"
+	var workers sync.WaitGroup
+	for range watchWorkers {
+		workers.Go(func() { w.run(ctx) })
 	}
-	return &ender{
-		before: "DELETE /api/v1/sessions/", fence: d.Fenced,
-		after: query + " HTTP/1.1\r\nHost: deputy.invalid\r\nAuthorization: SSWS " + d.ground.token + "\r\nContent-Length: 0\r\n\r\n",
+	w.drain = sync.OnceFunc(func() {
+		close(w.queue)
+		workers.Wait()
+	})
+	d.watcher = w
+	d.onClose(w.drain)
+	pick := func(call *load.Call) string {
+		token := p.next(call)
+		call.State = token
+		return *token
 	}
-}
-
-func (e *ender) end(token string) ([]byte, error) {
-	claims, err := tokens.Decode([]byte(token))
-	if err != nil {
-		return nil, err
-	}
-	b := append(e.buf[:0], e.before...)
-	b = append(b, claims.SessionID...)
-	e.buf = append(b, e.after...)
-	return e.buf, nil
-}
-
-func (e *ender) judge(status int, body []byte) load.Failure {
-	switch {
-	case status != 200:
-		return load.StatusFailure(status)
-	case !bytes.Contains(body, saysCommitted), e.fence && !bytes.Contains(body, saysFenced):
-		return load.FailureAnswer
-	}
-	return ""
-}
-
-// revoking is the work of one connection that ends sessions.
-type revoking struct {
-	ender *ender
-	take  func() string
-	token string
-	tell  func(ended)
-}
-
-func (r *revoking) Next(call *load.Call) {
-	r.token = r.take()
-	request, err := r.ender.end(r.token)
-	if err != nil {
-		panic("BUG: a token that was minted can't be read: " + err.Error())
-	}
-	call.Request = request
-}
-
-func (r *revoking) Judge(call *load.Call, status int, body []byte) load.Failure {
-	if failure := r.ender.judge(status, body); failure != "" {
-		return failure
-	}
-	r.tell(ended{token: r.token, node: call.Node, at: time.Now(), fence: r.ender.fence})
-	return ""
-}
-
-// watch asks the other nodes about ended sessions until they refuse.
-type watch struct {
-	nodes   []load.Node
-	asker   func() *asker
-	queue   chan ended
-	working sync.WaitGroup
-	cancel  context.CancelFunc
-	closing sync.Once
-
-	lock      sync.Mutex
-	seen      *load.Sample
-	unwatched int64
-	since     time.Time
-}
-
-func newWatch(d *drive) *watch {
-	ctx, cancel := context.WithCancel(context.Background())
-	w := &watch{
-		nodes: d.ground.nodes, asker: func() *asker { return newAsker(d.fixture) }, queue: make(chan ended, watchBacklog),
-		cancel: cancel, seen: load.NewSample(1), since: time.Now(),
-	}
-	for range watchers {
-		w.working.Go(func() { w.run(ctx) })
-	}
-	return w
-}
-
-// follow takes one, unless too many wait.
-func (w *watch) follow(e ended) {
-	select {
-	case w.queue <- e:
-	default:
-		w.lock.Lock()
-		w.unwatched++
-		w.lock.Unlock()
-	}
-}
-
-func (w *watch) run(ctx context.Context) {
-	conns := make([]*load.Conn, len(w.nodes))
-	defer func() {
-		for _, c := range conns {
-			if c != nil {
-				c.Close()
-			}
+	d.use(d.revoke(d.o.Fenced, pick, func(call *load.Call) {
+		select {
+		case w.queue <- revokedToken{token: *call.State.(*string), node: call.Node, at: time.Now()}:
+		default:
+			w.tally.Skip()
 		}
-	}()
-	asker := w.asker()
-	for e := range w.queue {
-		if ctx.Err() != nil {
-			return
-		}
-		// A single node is asked itself; of several the one that said so is left out.
-		for node := range w.nodes {
-			if node == e.node && len(w.nodes) > 1 {
+	}))
+	return nil
+}
+
+func (w *watcher) run(ctx context.Context) {
+	conns := make([]load.Conn, len(w.drive.nodes))
+	for i := range conns {
+		conns[i].Node = w.drive.nodes[i]
+		defer conns[i].Close()
+	}
+	for r := range w.queue {
+		for node := range conns {
+			if node == r.node && len(conns) > 1 { // a single node is checked itself
 				continue
 			}
-			failure := w.refused(ctx, &conns[node], node, asker.ask(e.token), e)
-			w.note(time.Since(e.at), failure)
+			failure := w.awaitRefusal(ctx, &conns[node], r)
+			if ctx.Err() != nil {
+				return
+			}
+			w.tally.Record(time.Since(r.at), failure)
 		}
 	}
 }
 
-// refused asks one node until it refuses, and says what went wrong.
-func (w *watch) refused(ctx context.Context, conn **load.Conn, node int, request []byte, e ended) load.Failure {
-	for time.Since(e.at) < watchPatience && ctx.Err() == nil {
-		if *conn == nil {
-			c, err := load.Dial(ctx, w.nodes[node].Address, w.nodes[node].TLS)
-			if err != nil {
-				return load.FailureOf(err)
-			}
-			*conn = c
-		}
-		err := (*conn).Until(time.Now().Add(load.DefaultTimeout))
-		var status int
-		var body []byte
-		if err == nil {
-			status, body, err = (*conn).Exchange(request)
-		}
+func (w *watcher) awaitRefusal(ctx context.Context, conn *load.Conn, r revokedToken) load.Failure {
+	op := w.drive.introspect(func(*load.Call) *string { return &r.token })
+	op.Check = func(_ *load.Call, body []byte) load.Failure { return expectActive(body) }
+	request := op.Request(new(load.Call))
+	for time.Since(r.at) < watchTimeout && ctx.Err() == nil {
+		response, err := conn.Do(ctx, request)
 		if err != nil {
-			(*conn).Close()
-			*conn = nil
 			return load.FailureOf(err)
 		}
-		switch {
-		case status != 200:
-			return load.StatusFailure(status)
-		case bytes.Contains(body, saysInactive):
+		switch failure := op.Verify(nil, response.Status, response.Body); {
+		case failure == result.ErrorGoodTokenRefused:
 			return ""
-		case e.fence:
-			return wrongFenced
+		case failure != "":
+			return failure
+		case w.drive.o.Fenced:
+			return result.ErrorFencedAccepted
 		}
-		if pauseFor(ctx, watchPause) != nil {
-			break
-		}
+		_ = load.Pause(ctx, watchPause) // the loop checks ctx
 	}
-	return load.FailureTimeout
+	return result.ErrorTimeout
 }
 
-func (w *watch) note(took time.Duration, failure load.Failure) {
-	w.seen.Record(took)
-	if failure != "" {
-		w.seen.Fail(0, failure, 1)
-	}
+// finish waits for the queued revocations and returns the times until refusal.
+func (w *watcher) finish() result.Subject {
+	w.drain()
+	return w.tally.Subject(time.Since(w.started))
 }
-
-// settle waits until all that was followed is refused everywhere, and returns it as a subject of its own.
-func (w *watch) settle(ctx context.Context) ([]result.Subject, error) {
-	w.end()
-	done := make(chan struct{})
-	go func() { defer close(done); w.working.Wait() }()
-	timer := time.AfterFunc(2*watchPatience, w.cancel)
-	defer timer.Stop()
-	select {
-	case <-done:
-	case <-ctx.Done():
-		w.cancel()
-		<-done
-	}
-	op := &w.seen.Operations[0]
-	op.Sent += w.unwatched
-	if w.unwatched > 0 {
-		op.Skipped, op.Sent = w.unwatched, op.Sent-w.unwatched
-	}
-	op.Offered = op.Sent + op.Skipped
-	s, err := subjectOf("from the answer to refusal at the other nodes", result.RoleMeasured, op, time.Since(w.since).Seconds())
-	if err != nil {
-		return nil, fmt.Errorf("summarizing refusals: %w", err)
-	}
-	return []result.Subject{s}, nil
-}
-
-func (w *watch) end() { w.closing.Do(func() { close(w.queue) }) }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
+
+	"github.com/deputy-id/deputy/bench/result"
 )
 
 // serve answers with the handler on a loopback port until the test ends.
@@ -34,14 +36,22 @@ func get(path string) []byte {
 	return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: test.invalid\r\n\r\n", path)
 }
 
-func runOnce(t *testing.T, target Target, connections int, duration time.Duration) *Sample {
+func runOnce(t *testing.T, p Plan, connections int, duration time.Duration) *Sample {
 	t.Helper()
-	g, err := NewTargetGenerator(target, connections)
+	got, err := generatorOf(t, p, connections).RunClosed(t.Context(), duration)
 	require.NoError(t, err)
-	t.Cleanup(g.Close)
-	result, err := g.RunClosed(t.Context(), duration)
-	require.NoError(t, err)
-	return result
+	return got
+}
+
+func expecting(text, address string) Plan {
+	p := planOf(address)
+	p.Operations[0].Check = func(_ *Call, body []byte) Failure {
+		if !strings.Contains(string(body), text) {
+			return result.ErrorUnexpected
+		}
+		return ""
+	}
+	return p
 }
 
 func TestGeneratorCountsWhatTheServerServed(t *testing.T) {
@@ -51,14 +61,14 @@ func TestGeneratorCountsWhatTheServerServed(t *testing.T) {
 		ctx.SetBodyString(`{"ok":true}`)
 	})
 
-	result := runOnce(t, Target{Addresses: []string{address}, Requests: [][]byte{get("/")}, Expect: []byte(`"ok"`)}, 8, 100*time.Millisecond)
+	got := runOnce(t, expecting(`"ok"`, address), 8, 100*time.Millisecond)
 
-	require.Positive(t, result.Succeeded())
-	require.Equal(t, served.Load(), result.Succeeded())
-	require.Equal(t, result.Succeeded(), result.Operations[0].Latency.TotalCount())
-	require.Zero(t, result.Failed())
-	require.GreaterOrEqual(t, result.Elapsed, 100*time.Millisecond)
-	require.Positive(t, result.GeneratorCPU)
+	require.Positive(t, got.Total().Completed)
+	require.Equal(t, served.Load(), got.Total().Completed)
+	require.Equal(t, got.Total().Completed, got.Operations[0].Latency.TotalCount())
+	require.Zero(t, got.Total().Failed)
+	require.GreaterOrEqual(t, got.Elapsed, 100*time.Millisecond)
+	require.Positive(t, got.GeneratorCPU)
 }
 
 func TestGeneratorKeepsItsConnectionsFromRoundToRound(t *testing.T) {
@@ -68,9 +78,7 @@ func TestGeneratorKeepsItsConnectionsFromRoundToRound(t *testing.T) {
 			connections.Add(1)
 		}
 	})
-	g, err := NewTargetGenerator(Target{Addresses: []string{address}, Requests: [][]byte{get("/")}}, 4)
-	require.NoError(t, err)
-	defer g.Close()
+	g := generatorOf(t, planOf(address), 4)
 
 	for range 3 {
 		_, err := g.RunClosed(t.Context(), 20*time.Millisecond)
@@ -85,9 +93,10 @@ func TestGeneratorGoesRoundItsRequestsAndAddresses(t *testing.T) {
 	paths := func(seen *atomic.Int64) fasthttp.RequestHandler {
 		return func(ctx *fasthttp.RequestCtx) { seen.Or(1 << (ctx.Path()[1] - '0')) }
 	}
-	addresses := []string{serve(t, paths(&first)), serve(t, paths(&second))}
+	plan := planOf(serve(t, paths(&first)), serve(t, paths(&second)))
+	plan.Operations[0].Request = func(call *Call) []byte { return get(fmt.Sprint("/", call.N%3)) }
 
-	runOnce(t, Target{Addresses: addresses, Requests: [][]byte{get("/0"), get("/1"), get("/2")}}, 4, 50*time.Millisecond)
+	runOnce(t, plan, 6, 50*time.Millisecond)
 
 	require.EqualValues(t, 0b111, first.Load())
 	require.EqualValues(t, 0b111, second.Load())
@@ -99,21 +108,21 @@ func TestFailuresAreCountedByKind(t *testing.T) {
 		kind    Failure
 	}{
 		"status":       {func(ctx *fasthttp.RequestCtx) { ctx.SetStatusCode(429) }, "http 429"},
-		"wrong answer": {func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString(`{"active":false}`) }, FailureAnswer},
-		"closed":       {func(ctx *fasthttp.RequestCtx) { ctx.Conn().Close() }, FailureClosed},
+		"wrong answer": {func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString(`{"active":false}`) }, result.ErrorUnexpected},
+		"closed":       {func(ctx *fasthttp.RequestCtx) { ctx.Conn().Close() }, result.ErrorClosed},
 		"not understood": {func(ctx *fasthttp.RequestCtx) {
 			ctx.HijackSetNoResponse(true)
 			ctx.Hijack(func(c net.Conn) { fmt.Fprint(c, "HTTP/1.1 200 OK\r\n\r\n") })
-		}, FailureMalformed},
+		}, result.ErrorMalformed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := serve(t, c.handler)
 
-			result := runOnce(t, Target{Addresses: []string{address}, Requests: [][]byte{get("/")}, Expect: []byte(`"active":true`)}, 2, 30*time.Millisecond)
+			got := runOnce(t, expecting(`"active":true`, address), 2, 30*time.Millisecond)
 
-			require.Zero(t, result.Succeeded())
-			require.Positive(t, result.Failures()[c.kind], "%v", result.Failures())
-			require.Len(t, result.Failures(), 1, "%v", result.Failures())
+			require.Zero(t, got.Total().Completed)
+			require.Positive(t, got.Total().Errors[c.kind], "%v", got.Total().Errors)
+			require.Len(t, got.Total().Errors, 1, "%v", got.Total().Errors)
 		})
 	}
 }
@@ -124,10 +133,10 @@ func TestADeadServerIsAFailureAndNotATightLoop(t *testing.T) {
 	address := listener.Addr().String()
 	require.NoError(t, listener.Close())
 
-	result := runOnce(t, Target{Addresses: []string{address}, Requests: [][]byte{get("/")}}, 1, 5*redialPause)
+	got := runOnce(t, planOf(address), 1, 5*redialPause)
 
-	require.Positive(t, result.Failures()[FailureDial])
-	require.LessOrEqual(t, result.Failures()[FailureDial], int64(6))
+	require.Positive(t, got.Total().Errors[result.ErrorConnect])
+	require.LessOrEqual(t, got.Total().Errors[result.ErrorConnect], int64(6))
 }
 
 func TestAnAnswerMayComeInPieces(t *testing.T) {
@@ -154,59 +163,49 @@ func TestAnAnswerMayComeInPieces(t *testing.T) {
 		}
 		_, _ = c.Read(buf) // until the client is done
 	}()
-	c, err := Dial(t.Context(), listener.Addr().String(), nil)
-	require.NoError(t, err)
+	c := Conn{Node: Node{Address: listener.Addr().String()}}
 	defer c.Close()
 
-	status, body, err := c.Exchange(get("/"))
+	r, err := c.Do(t.Context(), get("/"))
 
 	require.NoError(t, err)
-	require.Equal(t, 200, status)
-	require.Equal(t, strings.Repeat("x", 2000), string(body))
+	require.Equal(t, 200, r.Status)
+	require.Equal(t, strings.Repeat("x", 2000), string(r.Body))
 }
 
 func TestASilentServerIsATimeout(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer listener.Close()
-	c, err := Dial(t.Context(), listener.Addr().String(), nil)
-	require.NoError(t, err)
+	c := Conn{Node: Node{Address: listener.Addr().String()}}
 	defer c.Close()
-	require.NoError(t, c.Until(time.Now().Add(20*time.Millisecond)))
+	c.Timeout = 20 * time.Millisecond
 
-	_, _, err = c.Exchange(get("/"))
+	_, err = c.Do(t.Context(), get("/"))
 
-	require.Equal(t, FailureTimeout, FailureOf(err))
+	require.Equal(t, result.ErrorTimeout, FailureOf(err))
 }
 
 func TestARunThatIsCalledOffEndsEarly(t *testing.T) {
 	address := serve(t, func(*fasthttp.RequestCtx) {})
-	g, err := NewTargetGenerator(Target{Addresses: []string{address}, Requests: [][]byte{get("/")}}, 2)
-	require.NoError(t, err)
-	defer g.Close()
+	g := generatorOf(t, planOf(address), 2)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 
-	_, err = g.RunClosed(ctx, time.Minute)
+	_, err := g.RunClosed(ctx, time.Minute)
 
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
-func TestRequestsThatDoNotFitOneWriteAreRefused(t *testing.T) {
-	_, err := NewTargetGenerator(Target{Addresses: []string{"127.0.0.1:1"}, Requests: [][]byte{make([]byte, MaxRequestBytes+1)}}, 1)
-	require.ErrorContains(t, err, "8192")
-}
-
 func TestAnExchangeDoesNotAllocate(t *testing.T) {
 	address := serve(t, func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString("ok") })
-	c, err := Dial(t.Context(), address, nil)
-	require.NoError(t, err)
+	c := Conn{Node: Node{Address: address}}
 	defer c.Close()
 	request := get("/")
 
 	// The server is in the same process and allocates a little now and then: the average stays below one.
 	require.Less(t, testing.AllocsPerRun(500, func() {
-		if _, _, err := c.Exchange(request); err != nil {
+		if _, err := c.Do(context.Background(), request); err != nil {
 			t.Fatal(err)
 		}
 	}), 1.0)

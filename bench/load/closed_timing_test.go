@@ -1,6 +1,7 @@
 package load
 
 import (
+	"context"
 	"net"
 	"testing"
 
@@ -20,13 +21,12 @@ func BenchmarkExchange(b *testing.B) {
 		require.NoError(b, server.Shutdown())
 		require.NoError(b, <-done)
 	}()
-	c, err := Dial(b.Context(), listener.Addr().String(), nil)
-	require.NoError(b, err)
+	c := Conn{Node: Node{Address: listener.Addr().String()}}
 	defer c.Close()
 	request := get("/")
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, _, err := c.Exchange(request); err != nil {
+		if _, err := c.Do(context.Background(), request); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -1,148 +1,123 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"syscall"
 	"time"
+
+	"github.com/deputy-id/deputy/bench/result"
 )
 
-// MaxRequestBytes bounds a request that is written where it can't wait for room: it is what an idle socket's send buffer
-// takes in one write. Larger ones cost more system calls.
-const MaxRequestBytes = 8 << 10
+var errConnect = errors.New("connecting")
 
-// errShortWrite means that the kernel took only part of a request.
-var errShortWrite = errors.New("socket took only part of the request")
-
-// errHandshake means that TLS could not be agreed on.
-var errHandshake = errors.New("TLS handshake")
-
-// dialTimeout bounds one connect.
-const dialTimeout = 5 * time.Second
-
-// Conn is one keep-alive connection that has at most one request under way.
-//
-// An exchange costs two system calls: net.Conn would first read, find nothing, wait, and read again. The
-// request is written from inside the wait for readability, which is safe because the runtime arms the wait
-// before it calls back, and the answer can't come before the request has left: no wake-up is lost. TLS goes through
-// the standard library, which makes more of them.
+// Conn is a keep-alive connection with at most one request in flight. It connects on first use, and again after an error.
 type Conn struct {
-	tcp    *net.TCPConn
-	raw    syscall.RawConn
-	onTurn func(fd uintptr) bool // the method value, made once: a closure per exchange would allocate
-	secure *tls.Conn             // nil: plain
-	exchange
+	Node    Node
+	Timeout time.Duration // for connecting, and for each response; 0 means DefaultTimeout
+
+	socket   net.Conn
+	deadline time.Time
+	used     time.Time
+	buffer   []byte
 }
 
-// Dial opens a connection to host:port, by TLS where a configuration is given.
-func Dial(ctx context.Context, address string, secure *tls.Config) (*Conn, error) {
-	tcp, err := dialTCP(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	opened := &Conn{tcp: tcp, exchange: newExchange()}
-	if secure != nil {
-		if err := opened.secureBy(ctx, address, secure); err != nil {
-			tcp.Close()
-			return nil, err
-		}
-		return opened, nil
-	}
-	if opened.raw, err = tcp.SyscallConn(); err != nil {
-		tcp.Close()
-		return nil, fmt.Errorf("reaching the socket of %s: %w", address, err)
-	}
-	opened.onTurn = opened.turn
-	return opened, nil
+// Response is valid until the next request on its connection.
+type Response struct {
+	Status     int
+	Head, Body []byte
 }
 
-func dialTCP(ctx context.Context, address string) (*net.TCPConn, error) {
-	dialer := net.Dialer{Timeout: dialTimeout}
-	c, err := dialer.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return nil, fmt.Errorf("connecting to %s: %w", address, err)
+func (c *Conn) connect(ctx context.Context) (err error) {
+	c.Close()
+	c.Timeout = cmp.Or(c.Timeout, DefaultTimeout)
+	dialer := &net.Dialer{Timeout: c.Timeout}
+	dial := dialer.DialContext
+	if c.Node.TLS != nil {
+		dial = (&tls.Dialer{NetDialer: dialer, Config: c.Node.TLS}).DialContext
 	}
-	return c.(*net.TCPConn), nil // what the network "tcp" gives
-}
-
-func (c *Conn) secureBy(ctx context.Context, address string, config *tls.Config) error {
-	if config.ServerName == "" && !config.InsecureSkipVerify {
-		host, _, err := net.SplitHostPort(address)
-		if err != nil {
-			return fmt.Errorf("connecting to %s: %w", address, err)
-		}
-		config = config.Clone()
-		config.ServerName = host
+	if c.socket, err = dial(ctx, "tcp", c.Node.Address); err != nil {
+		return fmt.Errorf("%w to %s: %w", errConnect, c.Node.Address, err)
 	}
-	c.secure = tls.Client(c.tcp, config)
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	if err := c.secure.HandshakeContext(ctx); err != nil {
-		return fmt.Errorf("%w with %s: %w", errHandshake, address, err)
+	if c.buffer == nil {
+		c.buffer = make([]byte, MaxResponseBytes)
 	}
+	c.deadline, c.used = time.Time{}, time.Now()
 	return nil
 }
 
-// Exchange sends one request and waits for its whole answer. The body is valid until the next exchange. After
-// an error the connection is of no more use.
-func (c *Conn) Exchange(request []byte) (status int, body []byte, err error) {
-	c.begin(request)
-	if c.secure != nil {
-		return c.exchangeSecurely()
-	}
-	if len(request) > MaxRequestBytes {
-		if _, err := c.tcp.Write(request); err != nil {
-			return 0, nil, err
-		}
-		c.request = nil
-	}
-	if err := c.raw.Read(c.onTurn); err != nil {
-		return 0, nil, err
-	}
-	if c.err != nil {
-		return 0, nil, c.err
-	}
-	return c.answer.status, c.body(), nil
+// Do sends a request and reads its response. The end of ctx interrupts only the connecting.
+func (c *Conn) Do(ctx context.Context, request []byte) (Response, error) {
+	return c.do(ctx, request, time.Now())
 }
 
-// turn is called with the socket until it returns true; after each false the runtime waits for readability.
-func (c *Conn) turn(fd uintptr) bool {
-	if len(c.request) == 0 {
-		return c.read(int(fd), syscall.Read)
+func (c *Conn) do(ctx context.Context, request []byte, now time.Time) (Response, error) {
+	if c.socket == nil {
+		if err := c.connect(ctx); err != nil {
+			return Response{}, err
+		}
 	}
-	c.write(int(fd), syscall.Write)
-	if c.err == nil && len(c.request) > 0 {
-		c.err = errShortWrite
+	c.used = now
+	r, err := c.roundTrip(request)
+	if err != nil || r.close {
+		c.Close()
 	}
-	return c.err != nil
+	if err != nil {
+		return Response{}, err
+	}
+	return Response{Status: r.status, Head: c.buffer[:r.head], Body: c.buffer[r.head:r.size]}, nil
 }
 
-func (c *Conn) exchangeSecurely() (status int, body []byte, err error) {
-	if _, err := c.secure.Write(c.request); err != nil {
-		return 0, nil, err
-	}
-	for {
-		n, err := c.secure.Read(c.buf[c.filled:])
-		if n > 0 && c.received(n) {
-			if c.err != nil {
-				return 0, nil, c.err
-			}
-			return c.answer.status, c.body(), nil
+func (c *Conn) roundTrip(request []byte) (r response, err error) {
+	// Moving the deadline for every request is expensive, so a timeout may be 2 % late.
+	if c.deadline.Sub(c.used) < c.Timeout {
+		c.deadline = c.used.Add(c.Timeout + c.Timeout/50)
+		if err := c.socket.SetDeadline(c.deadline); err != nil {
+			return r, err
 		}
-		if err != nil {
-			return 0, nil, err
+	}
+	if _, err := c.socket.Write(request); err != nil {
+		return r, err
+	}
+	for filled := 0; ; { // parseHead bounds the loop
+		n, readErr := c.socket.Read(c.buffer[filled:])
+		filled += n
+		switch r, parsed, err := parseHead(c.buffer[:filled]); {
+		case err != nil, parsed && filled > r.size:
+			return r, errResponse
+		case parsed && filled == r.size:
+			return r, nil
+		case readErr != nil:
+			return r, readErr
 		}
 	}
 }
 
-// ResponseBytes is how large the last answer was, with its head.
-func (c *Conn) ResponseBytes() int { return c.answer.size }
+// Close closes the socket, if there is one.
+func (c *Conn) Close() {
+	if c.socket != nil {
+		c.socket.Close()
+		c.socket = nil
+	}
+}
 
-// Until makes every exchange fail once the deadline has passed.
-func (c *Conn) Until(deadline time.Time) error { return c.tcp.SetDeadline(deadline) }
-
-// Close drops it.
-func (c *Conn) Close() { c.tcp.Close() }
+// FailureOf classifies an error of Conn.Do.
+func FailureOf(err error) Failure {
+	switch {
+	case errors.Is(err, errResponse):
+		return result.ErrorMalformed
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
+		return result.ErrorTimeout
+	case errors.Is(err, errConnect):
+		return result.ErrorConnect
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return result.ErrorClosed
+	}
+	return result.ErrorOther
+}

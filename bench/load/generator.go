@@ -1,188 +1,238 @@
 package load
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/deputy-id/deputy/bench/result"
 )
 
 const (
-	// DefaultTimeout is how long an answer may take.
-	DefaultTimeout = 5 * time.Second
-	// redialPause keeps a connection that can't be made from being tried in a tight loop.
+	// redialPause keeps a closed load from dialing a dead node in a tight loop.
 	redialPause = 20 * time.Millisecond
-	// deadlineStep is how exact the timeout is: setting it for each call would cost more than the call.
-	deadlineStep = time.Second
+	// maxIdle is how long an open load trusts an idle connection. Servers close those, which must not count as a failure.
+	maxIdle = 4 * time.Second
+	// minWait sends high rates in small bursts, so that waking up does not use all CPU. The delay shows in the lag.
+	minWait = 50 * time.Microsecond
+	// maxWait bounds how late a slow load notices an interrupt.
+	maxWait = 100 * time.Millisecond
 )
 
-// Generator carries out a plan with a fixed number of connections, run after run, over the same connections if the runs are of
-// one kind. One run at a time.
+// Generator carries out a plan, one run at a time. It keeps its connections between runs.
 type Generator struct {
-	plan     Plan
-	timeout  time.Duration
-	workers  []worker
-	lines    []line // the connections of open loads that are carried in loops; nil until the first
-	blocking bool   // never in loops
+	plan    Plan
+	workers []worker
+	current atomic.Pointer[Sample]
 }
 
-// NewGenerator makes one with at least a connection for each node. Connections are made when they are first needed.
-func NewGenerator(p Plan, connections int) (*Generator, error) {
-	if err := p.validate(); err != nil {
-		return nil, err
+// worker is the state of one connection.
+type worker struct {
+	conn Conn
+	call Call
+}
+
+// NewGenerator spreads the plan's connections evenly over its nodes.
+func NewGenerator(p Plan) (*Generator, error) {
+	if len(p.Nodes) == 0 || len(p.Operations) == 0 {
+		return nil, errors.New("a load needs a node and an operation")
 	}
-	if connections < len(p.Nodes) || connections > MaxConnections {
-		return nil, fmt.Errorf("%d connections for %d nodes; there must be one for each at least, and at most %d", connections, len(p.Nodes), MaxConnections)
+	if p.Connections < len(p.Nodes) || p.Connections > MaxConnections {
+		return nil, fmt.Errorf("%d connections for %d nodes; use at least one per node, and at most %d", p.Connections, len(p.Nodes), MaxConnections)
 	}
-	g := &Generator{plan: p, timeout: DefaultTimeout, workers: make([]worker, connections)}
+	p.Timeout = cmp.Or(p.Timeout, DefaultTimeout)
+	p.LateAfter = cmp.Or(p.LateAfter, DefaultLateAfter)
+	p.Backlog = cmp.Or(p.Backlog, DefaultBacklog)
+	if p.Pick == nil {
+		p.Pick = func(n uint64) int { return int(n % uint64(len(p.Operations))) }
+	}
+	g := &Generator{plan: p, workers: make([]worker, p.Connections)}
 	for i := range g.workers {
 		node := i % len(p.Nodes)
-		g.workers[i] = worker{
-			generator: g, number: uint64(i), work: p.Work(i, node), call: Call{Node: node},
-		}
+		g.workers[i] = worker{Conn{Node: p.Nodes[node], Timeout: p.Timeout}, Call{Connection: i, Node: node}}
 	}
+	g.current.Store(new(Sample))
 	return g, nil
 }
 
-// NewTargetGenerator makes one for a target, whose nodes beyond the number of connections are left out.
-func NewTargetGenerator(t Target, connections int) (*Generator, error) {
-	t.Addresses = t.Addresses[:min(len(t.Addresses), connections)]
-	plan, err := t.Plan()
+// Close closes all connections.
+func (g *Generator) Close() {
+	for i := range g.workers {
+		g.workers[i].conn.Close()
+	}
+}
+
+// Progress returns the counts of the latest run. Another goroutine may call it during a run.
+func (g *Generator) Progress() (counts result.Counts) {
+	for _, t := range g.current.Load().Operations {
+		t.lock.Lock()
+		addCounts(&counts, t.Counts)
+		t.lock.Unlock()
+	}
+	return counts
+}
+
+// parallel runs work for every connection and waits for all of them.
+func (g *Generator) parallel(work func(*worker)) {
+	var group sync.WaitGroup
+	for i := range g.workers {
+		group.Go(func() { work(&g.workers[i]) })
+	}
+	group.Wait()
+}
+
+// send makes the worker's next request, and returns its outcome and the time at which it was sent.
+func (g *Generator) send(ctx context.Context, w *worker) (o outcome, sent time.Time) {
+	op := &g.plan.Operations[w.call.Operation]
+	request := op.Request(&w.call)
+	w.call.Sequence++
+	sent = time.Now()
+	// An interrupt lets requests in flight finish: it is no failure of the node.
+	if w.conn.socket == nil {
+		ctx = context.WithoutCancel(ctx)
+	}
+	response, err := w.conn.do(ctx, request, sent)
+	o = outcome{node: w.call.Node, latency: time.Since(sent)}
+	w.conn.used = sent.Add(o.latency)
 	if err != nil {
+		o.failure = FailureOf(err)
+	} else {
+		o.failure = op.Verify(&w.call, response.Status, response.Body)
+	}
+	return o, sent
+}
+
+// RunClosed sends on every connection as fast as the nodes respond, and ends at most one timeout after length.
+// If ctx ends first, it returns the sample so far with ctx's error.
+func (g *Generator) RunClosed(ctx context.Context, length time.Duration) (*Sample, error) {
+	s := newSample(&g.plan, length, false)
+	g.current.Store(s)
+	cpu, start := SelfCPU(), time.Now()
+	g.parallel(func(w *worker) {
+		for elapsed := time.Duration(0); elapsed < length && ctx.Err() == nil; {
+			w.call.N = uint64(w.call.Connection + w.call.Sequence)
+			w.call.Operation = g.plan.Pick(w.call.N)
+			o, sent := g.send(ctx, w)
+			o.due = sent.Sub(start)
+			s.Operations[w.call.Operation].record(&o)
+			elapsed = o.due + o.latency
+			if o.failure == result.ErrorConnect {
+				_ = Pause(ctx, redialPause) // the loop checks ctx
+			}
+		}
+	})
+	s.Elapsed, s.GeneratorCPU = time.Since(start), SelfCPU()-cpu
+	return s, ctx.Err()
+}
+
+// RunOpen sends each request when it is due, whether or not earlier ones have finished. It skips requests that still wait
+// one timeout after the shape's end. If ctx ends first, it returns the sample so far with ctx's error.
+func (g *Generator) RunOpen(ctx context.Context, shape Shape) (*Sample, error) {
+	if err := shape.Validate(); err != nil {
 		return nil, err
 	}
-	return NewGenerator(plan, connections)
-}
-
-// SetTimeout bounds how long an answer may take. Between runs.
-func (g *Generator) SetTimeout(d time.Duration) { g.timeout = d }
-
-// Connections says how many there are.
-func (g *Generator) Connections() int { return len(g.workers) }
-
-// Close drops all connections.
-func (g *Generator) Close() {
-	g.dropWorkers()
-	g.dropLines()
-}
-
-func (g *Generator) dropWorkers() {
-	for i := range g.workers {
-		g.workers[i].drop()
+	s := newSample(&g.plan, shape.Length, true)
+	g.current.Store(s)
+	r := &openRun{Generator: g, shape: shape, sample: s, queues: make([]queue, len(g.plan.Nodes))}
+	for i := range r.queues {
+		r.queues[i].arrivals = make(chan arrival, max(1, g.plan.Backlog/len(r.queues)))
 	}
-}
-
-func (g *Generator) dropLines() {
-	for i := range g.lines {
-		g.lines[i].drop()
-	}
-}
-
-// RunClosed asks on every connection as fast as it is answered. It ends at most the timeout after the duration, or early
-// with ctx's error.
-func (g *Generator) RunClosed(ctx context.Context, duration time.Duration) (*Sample, error) {
-	result := NewSample(len(g.plan.Operations))
-	return result, g.FillClosed(ctx, duration, result)
-}
-
-// FillClosed is RunClosed into a sample that others may watch.
-func (g *Generator) FillClosed(ctx context.Context, duration time.Duration, result *Sample) error {
-	g.dropLines()
-	var working sync.WaitGroup
-	before := SelfCPU()
-	start := time.Now()
-	end := start.Add(duration)
-	for i := range g.workers {
-		working.Go(func() { g.workers[i].loop(ctx, start, end, result) })
-	}
-	working.Wait()
-	result.Elapsed = time.Since(start)
-	result.GeneratorCPU = SelfCPU() - before
-	for i := range result.Operations {
-		result.Operations[i].Offered = result.Operations[i].Sent
-	}
-	return ctx.Err()
-}
-
-// worker is one connection.
-type worker struct {
-	generator *Generator
-	number    uint64
-	calls     uint64 // of a closed loop, so far
-	work      Work
-	call      Call
-	conn      *Conn     // nil before the first call and after one that broke it
-	deadline  time.Time // of conn
-	gathered  gathering
-}
-
-// loop asks until end. A call under way when ctx ends is still waited for.
-func (w *worker) loop(ctx context.Context, start, end time.Time, result *Sample) {
-	w.gathered.begin(result, start)
-	defer w.gathered.flush(end)
-	for now := time.Now(); now.Before(end) && ctx.Err() == nil; {
-		w.call.N = w.number<<40 + w.calls // unlike for each connection, and each goes round all operations
-		w.call.Operation = w.generator.plan.deal(w.call.N)
-		w.calls++
-		o := observation{op: uint8(w.call.Operation)} //nolint:gosec // at most MaxOperations
-		w.work.Next(&w.call)
-		sent := time.Now()
-		o.due = sent.Sub(start)
-		o.failure = w.exchange(ctx, sent)
-		now = time.Now()
-		o.latency = now.Sub(sent)
-		if o.failure == FailureDial && ctx.Err() != nil {
-			return // the run was called off: not a failure of the node
+	g.parallel(func(w *worker) {
+		r.queues[w.call.Node].idle.Add(1)
+		if time.Since(w.conn.used) > maxIdle {
+			_ = w.conn.connect(ctx) // the first request tries again and counts the failure
 		}
-		w.gathered.keep(o, now)
-		if o.failure == FailureDial {
-			pause(ctx, redialPause)
-			now = time.Now()
+	})
+	cpu := SelfCPU()
+	r.start = time.Now()
+	go r.dispatch(ctx)
+	g.parallel(func(w *worker) { r.serve(ctx, w) })
+	s.Elapsed, s.GeneratorCPU = time.Since(r.start), SelfCPU()-cpu
+	if ctx.Err() == nil {
+		s.Elapsed = max(s.Elapsed, shape.Length)
+	}
+	return s, ctx.Err()
+}
+
+// openRun is the state of one RunOpen.
+type openRun struct {
+	*Generator
+	shape  Shape
+	sample *Sample
+	queues []queue // by node
+	start  time.Time
+}
+
+// queue holds the requests that are due at one node.
+type queue struct {
+	arrivals chan arrival
+	idle     atomic.Int32 // connections without a request in flight
+	pending  atomic.Int32 // arrivals that no connection has begun
+}
+
+// arrival is a request that is due.
+type arrival struct {
+	n         uint64
+	operation int
+	due, lag  time.Duration
+	free      bool // a connection was free for it, so any delay is the generator's
+}
+
+// dispatch queues each request when it is due, and then closes the queues.
+func (r *openRun) dispatch(ctx context.Context) {
+	timer := newTimer()
+	defer timer.close()
+	turns := make([]int, len(r.plan.Operations)) // every node gets its share of each operation
+	for n := uint64(0); r.shape.Due(n) < r.shape.Length && ctx.Err() == nil; {
+		a := arrival{n: n, operation: r.plan.Pick(n), due: r.shape.Due(n)}
+		if a.lag = time.Since(r.start) - a.due; a.lag < 0 {
+			timer.wait(min(max(-a.lag, minWait), maxWait))
+			continue
+		}
+		node := (a.operation + turns[a.operation]) % len(r.queues)
+		turns[a.operation]++
+		n++
+		q := &r.queues[node]
+		a.free = q.pending.Add(1) <= q.idle.Load()
+		select {
+		case q.arrivals <- a:
+		default:
+			q.pending.Add(-1)
+			r.sample.Operations[a.operation].record(&outcome{node: node, due: a.due, skipped: true, missed: q.idle.Load() > 0})
 		}
 	}
+	for i := range r.queues {
+		close(r.queues[i].arrivals)
+	}
 }
 
-// exchange makes the call.
-func (w *worker) exchange(ctx context.Context, now time.Time) Failure {
-	if w.conn == nil {
-		node := &w.generator.plan.Nodes[w.call.Node]
-		c, err := Dial(ctx, node.Address, node.TLS)
-		if err != nil {
-			return FailureOf(err)
+// serve sends the requests of the worker's node until its queue is closed and empty.
+func (r *openRun) serve(ctx context.Context, w *worker) {
+	q := &r.queues[w.call.Node]
+	for a := range q.arrivals {
+		q.idle.Add(-1)
+		q.pending.Add(-1)
+		o := outcome{node: w.call.Node, skipped: true}
+		now := time.Now()
+		taken := now.Sub(r.start)
+		if taken <= r.shape.Length+r.plan.Timeout && ctx.Err() == nil {
+			if w.conn.socket != nil && now.Sub(w.conn.used) > maxIdle {
+				_ = w.conn.connect(ctx) // send tries again and counts the failure
+			}
+			w.call.N, w.call.Operation = a.n, a.operation
+			o, _ = r.send(ctx, w)
 		}
-		w.conn, w.deadline = c, time.Time{}
-	}
-	if deadline := now.Add(w.generator.timeout); deadline.Sub(w.deadline) > 0 {
-		w.deadline = deadline.Add(deadlineStep)
-		if err := w.conn.Until(w.deadline); err != nil {
-			w.drop()
-			return FailureOf(err)
+		o.due, o.lag, o.waited = a.due, a.lag, taken-a.due
+		o.latency += o.waited
+		o.late = o.waited > r.plan.LateAfter
+		if a.free {
+			o.lag = o.waited
 		}
-	}
-	status, body, err := w.conn.Exchange(w.call.Request)
-	if err != nil {
-		w.drop()
-		return FailureOf(err)
-	}
-	failure := w.work.Judge(&w.call, status, body)
-	if w.conn.answer.close {
-		w.drop()
-	}
-	return failure
-}
-
-func (w *worker) drop() {
-	if w.conn != nil {
-		w.conn.Close()
-		w.conn = nil
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+		r.sample.Operations[a.operation].record(&o)
+		q.idle.Add(1)
 	}
 }

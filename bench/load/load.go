@@ -1,83 +1,101 @@
-// Package load asks servers for something, at a rate or as fast as they answer, and keeps account of it.
+// Package load sends HTTP requests to servers and records the outcome of each.
 //
-// The open model is the one that says something about latency: when a request is due follows from the shape of the
-// load alone, and its latency counts from then, so that whatever waits behind a slow answer waits in the figures as
-// well. Requests are dealt out to the nodes in turn before anybody knows which of them is slow, and each node has its
-// own connections and its own queue: a node that stalls can't hand its share to the others.
+// An open load measures latency. Its shape alone decides when a request is due, and latency counts from then, so a
+// request that waits behind a slow response shows that wait. Each node has its own connections and its own queue:
+// a stalled node cannot pass its share to the others.
 //
-// In the closed model a connection asks again once it has its answer. That finds throughput, and hides waiting.
+// A closed load measures throughput. Each connection sends its next request after the previous response, which hides waiting.
 //
-// The generator shares its machine with what it measures, so an exchange costs it two system calls and no allocation. On Linux
-// an open load of plain connections is carried by one thread for two CPUs, with no goroutine to wake up for each answer.
+// Both use one goroutine per connection. The generator often shares its machine with the servers, so a request allocates nothing.
 package load
 
 import (
+	"cmp"
+	"context"
 	"crypto/tls"
-	"errors"
-	"fmt"
-	"slices"
+	"strconv"
+	"syscall"
 	"time"
 )
 
-// Bounds of a load.
+// Bounds and defaults of a Plan.
 const (
-	MaxConnections = 4096
-	MaxBacklog     = 1 << 20 // requests that are due and wait for a connection
-	MaxOperations  = 16
+	MaxConnections   = 4096
+	MaxBacklog       = 1 << 20
+	DefaultBacklog   = 65_536
+	DefaultTimeout   = 5 * time.Second
+	DefaultLateAfter = time.Millisecond
 )
 
-// Node is one server that is asked.
-type Node struct {
-	Address string      // host:port
-	TLS     *tls.Config // nil: plain HTTP
-}
-
-// Call is one request under way.
-type Call struct {
-	N         uint64 // the how-manieth it is of the run; of a closed loop only different for each call
-	Operation int    // which of the plan's operations
-	Node      int    // which of the plan's nodes
-	Request   []byte // whole; Work sets it and may use its own buffer again for the next call
-
-	Due time.Time // of an open load
-}
-
-// Work makes the requests of one connection and judges their answers. It is used by one goroutine at a time.
-type Work interface {
-	// Next sets call.Request. The time it takes is not charged to the server.
-	Next(call *Call)
-	// Judge says what is wrong with an answer, "" for nothing. The body is valid until it returns.
-	Judge(call *Call, status int, body []byte) Failure
-}
-
-// Plan is what a generator does.
+// Plan describes what a generator sends, and where.
 type Plan struct {
-	Nodes      []Node
-	Operations []string // names; at least one
-	// Deal says which operation a call is, by its number; nil: the first. It is called from several goroutines.
-	Deal func(n uint64) int
-	// Work makes that of one connection.
-	Work func(connection, node int) Work
+	Nodes       []Node
+	Operations  []Operation
+	Pick        func(n uint64) int // returns the operation for a Call.N; nil takes them in turn
+	Connections int                // over all nodes
+
+	Timeout   time.Duration // for one response
+	LateAfter time.Duration // open load: a request that is sent this long after it was due counts as late
+	Backlog   int           // open load: requests that may wait for a connection, over all nodes
 }
 
-func (p *Plan) validate() error {
+// Node is one server under load.
+type Node struct {
+	Name    string
+	Address string      // host:port
+	TLS     *tls.Config // nil for plain HTTP
+}
+
+// Operation is one kind of request. All connections call its functions concurrently.
+type Operation struct {
+	Name string
+	// Request returns a whole HTTP request. The time that it takes does not count as latency.
+	Request func(*Call) []byte
+	// Status is the expected status; 0 means 200.
+	Status int
+	// Check, if set, inspects a response with that status. The body is valid until it returns.
+	Check func(call *Call, body []byte) Failure
+}
+
+// Failure is one of the error kinds of package result, or "" for success.
+type Failure = string
+
+// Verify checks the status and the body of a response.
+func (op *Operation) Verify(call *Call, status int, body []byte) Failure {
 	switch {
-	case len(p.Nodes) == 0:
-		return errors.New("a load lacks a node to ask")
-	case len(p.Operations) == 0 || len(p.Operations) > MaxOperations:
-		return fmt.Errorf("a load has %d operations; it must have 1 to %d", len(p.Operations), MaxOperations)
-	case p.Work == nil:
-		return errors.New("a load lacks its work")
+	case status != cmp.Or(op.Status, 200):
+		return "http " + strconv.Itoa(status)
+	case op.Check != nil:
+		return op.Check(call, body)
 	}
-	if slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Address == "" }) {
-		return errors.New("a node lacks its address")
-	}
-	return nil
+	return ""
 }
 
-func (p *Plan) deal(n uint64) int {
-	if p.Deal == nil {
+// Call is the current request of one connection.
+type Call struct {
+	N          uint64 // position in an open load; in a closed load, Connection + Sequence
+	Sequence   int    // earlier requests of this connection
+	Connection int
+	Node       int    // index into Plan.Nodes
+	Operation  int    // index into Plan.Operations
+	Buffer     []byte // for Request to reuse
+	State      any    // passes from Request to Check
+}
+
+// Pause waits for d, or returns ctx's error.
+func Pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// SelfCPU returns the user and system time that this process has used.
+func SelfCPU() time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
 		return 0
 	}
-	return p.Deal(n)
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
+
+	"github.com/deputy-id/deputy/bench/result"
 )
 
 // speak serves connections with a function of the test's own until the test ends.
@@ -60,84 +62,65 @@ func eachRequest(c net.Conn, answer func(c net.Conn, body []byte)) {
 const okAnswer = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
 func TestAnswersThatComeInPiecesAreWaitedFor(t *testing.T) {
-	inEachWay(t, func(t *testing.T, w way) {
-		address := speak(t, func(c net.Conn) {
-			eachRequest(c, func(c net.Conn, _ []byte) {
-				for i := range okAnswer {
-					fmt.Fprint(c, okAnswer[i:i+1])
-				}
-			})
+	address := speak(t, func(c net.Conn) {
+		eachRequest(c, func(c net.Conn, _ []byte) {
+			for i := range okAnswer {
+				fmt.Fprint(c, okAnswer[i:i+1])
+			}
 		})
-
-		result := w.run(t, planOf(t, address), 2, OpenOptions{Shape: Constant(100, 300*time.Millisecond)})
-
-		require.EqualValues(t, 30, result.Succeeded(), "%v", result.Failures())
 	})
+
+	got := runOpen(t, planOf(address), 2, Constant(100, 300*time.Millisecond))
+
+	require.EqualValues(t, 30, got.Total().Completed, "%v", got.Total().Errors)
 }
 
 // Far more than a socket takes at once.
 func TestLargeRequestsAreSentWholly(t *testing.T) {
 	const size = 2 << 20
-	inEachWay(t, func(t *testing.T, w way) {
-		var wrong atomic.Int64
-		body := bytes.Repeat([]byte("0123456789abcdef"), size/16)
-		address := speak(t, func(c net.Conn) {
-			eachRequest(c, func(c net.Conn, got []byte) {
-				if !bytes.Equal(got, body) {
-					wrong.Add(1)
-				}
-				fmt.Fprint(c, okAnswer)
-			})
+	var wrong atomic.Int64
+	body := bytes.Repeat([]byte("0123456789abcdef"), size/16)
+	address := speak(t, func(c net.Conn) {
+		eachRequest(c, func(c net.Conn, got []byte) {
+			if !bytes.Equal(got, body) {
+				wrong.Add(1)
+			}
+			fmt.Fprint(c, okAnswer)
 		})
-		plan := planOf(t, address)
-		request := append(fmt.Appendf(nil, "POST / HTTP/1.1\r\nHost: test.invalid\r\nContent-Length: %d\r\n\r\n", size), body...)
-		plan.Work = func(int, int) Work { return &spelled{request: request} }
-
-		result := w.run(t, plan, 2, OpenOptions{Shape: Constant(20, 300*time.Millisecond)})
-
-		require.EqualValues(t, 6, result.Succeeded(), "%v", result.Failures())
-		require.Zero(t, wrong.Load())
 	})
-}
+	plan := planOf(address)
+	request := append(fmt.Appendf(nil, "POST / HTTP/1.1\r\nHost: test.invalid\r\nContent-Length: %d\r\n\r\n", size), body...)
+	plan.Operations[0].Request = func(*Call) []byte { return request }
 
-// spelled is work that sends one request again and again.
-type spelled struct{ request []byte }
+	got := runOpen(t, plan, 2, Constant(20, 300*time.Millisecond))
 
-func (s *spelled) Next(call *Call) { call.Request = s.request }
-
-func (*spelled) Judge(_ *Call, status int, body []byte) Failure {
-	if status != 200 || string(body) != "ok" {
-		return FailureAnswer
-	}
-	return ""
+	require.EqualValues(t, 6, got.Total().Completed, "%v", got.Total().Errors)
+	require.Zero(t, wrong.Load())
 }
 
 func TestAnAnswerThatDoesNotComeIsATimeoutAndItsConnectionIsReplaced(t *testing.T) {
-	inEachWay(t, func(t *testing.T, w way) {
-		var connections atomic.Int64
-		release := make(chan struct{})
-		address := speak(t, func(c net.Conn) {
-			first := connections.Add(1) == 1
-			eachRequest(c, func(c net.Conn, _ []byte) {
-				if first {
-					<-release
-				}
-				fmt.Fprint(c, okAnswer)
-			})
+	var connections atomic.Int64
+	release := make(chan struct{})
+	address := speak(t, func(c net.Conn) {
+		first := connections.Add(1) == 1
+		eachRequest(c, func(c net.Conn, _ []byte) {
+			if first {
+				<-release
+			}
+			fmt.Fprint(c, okAnswer)
 		})
-		defer close(release)
-		g := w.generator(t, planOf(t, address), 1)
-		g.SetTimeout(400 * time.Millisecond)
-
-		// The connections that wait for the first answer are set a deadline to the second, so the load lasts longer than that.
-		result := runOf(t, g, OpenOptions{Shape: Constant(10, 2*time.Second)})
-
-		op := result.Operations[0]
-		require.EqualValues(t, 20, op.Sent+op.Skipped)
-		require.Positive(t, op.Failures[FailureTimeout], "%v", op.Failures)
-		require.Positive(t, op.Succeeded)
-		require.GreaterOrEqual(t, connections.Load(), int64(2))
 	})
+	defer close(release)
+	plan := planOf(address)
+	plan.Timeout = 400 * time.Millisecond
+
+	got := runOpen(t, plan, 1, Constant(20, time.Second))
+
+	op := got.Operations[0]
+	require.EqualValues(t, 20, op.Sent+op.Skipped)
+	require.Positive(t, op.Errors[result.ErrorTimeout], "%v", op.Errors)
+	require.Positive(t, op.Completed)
+	require.GreaterOrEqual(t, connections.Load(), int64(2))
 }
 
 func TestARefusedConnectionIsAFailureOfEachRequest(t *testing.T) {
@@ -145,12 +128,10 @@ func TestARefusedConnectionIsAFailureOfEachRequest(t *testing.T) {
 	require.NoError(t, err)
 	address := listener.Addr().String()
 	require.NoError(t, listener.Close())
-	inEachWay(t, func(t *testing.T, w way) {
-		result := w.run(t, planOf(t, address), 4, OpenOptions{Shape: Constant(200, 200*time.Millisecond)})
+	got := runOpen(t, planOf(address), 4, Constant(200, 200*time.Millisecond))
 
-		require.EqualValues(t, 40, result.Failures()[FailureDial], "%v", result.Failures())
-		require.Zero(t, result.Succeeded())
-	})
+	require.EqualValues(t, 40, got.Total().Errors[result.ErrorConnect], "%v", got.Total().Errors)
+	require.Zero(t, got.Total().Completed)
 }
 
 func TestFailuresOfAnOpenLoadAreCountedByKind(t *testing.T) {
@@ -160,37 +141,50 @@ func TestFailuresOfAnOpenLoadAreCountedByKind(t *testing.T) {
 		kind   Failure
 	}{
 		"status":         {say("HTTP/1.1 503 Unavailable\r\nContent-Length: 0\r\n\r\n"), "http 503"},
-		"closed":         {func(c net.Conn, _ []byte) { c.Close() }, FailureClosed},
-		"not understood": {say("HTTP/1.1 200 OK\r\n\r\n"), FailureMalformed},
-		"too much":       {say(okAnswer + "more"), FailureMalformed},
+		"closed":         {func(c net.Conn, _ []byte) { c.Close() }, result.ErrorClosed},
+		"not understood": {say("HTTP/1.1 200 OK\r\n\r\n"), result.ErrorMalformed},
+		"too much":       {say(okAnswer + "more"), result.ErrorMalformed},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inEachWay(t, func(t *testing.T, w way) {
-				address := speak(t, func(c net.Conn) { eachRequest(c, a.answer) })
+			address := speak(t, func(c net.Conn) { eachRequest(c, a.answer) })
 
-				result := w.run(t, planOf(t, address), 2, OpenOptions{Shape: Constant(100, 100*time.Millisecond)})
+			got := runOpen(t, planOf(address), 2, Constant(100, 100*time.Millisecond))
 
-				require.EqualValues(t, 10, result.Failures()[a.kind], "%v", result.Failures())
-				require.Zero(t, result.Succeeded())
-			})
+			require.EqualValues(t, 10, got.Total().Errors[a.kind], "%v", got.Total().Errors)
+			require.Zero(t, got.Total().Completed)
 		})
 	}
 }
 
 func TestAnOpenLoadKeepsItsConnectionsFromRunToRun(t *testing.T) {
-	inEachWay(t, func(t *testing.T, w way) {
-		var connections atomic.Int64
-		address := serve(t, func(ctx *fasthttp.RequestCtx) {
-			if ctx.ConnRequestNum() == 1 {
-				connections.Add(1)
-			}
-		})
-		g := w.generator(t, planOf(t, address), 4)
-
-		for range 3 {
-			require.Zero(t, runOf(t, g, OpenOptions{Shape: Constant(400, 100*time.Millisecond)}).Failed())
+	var connections atomic.Int64
+	address := serve(t, func(ctx *fasthttp.RequestCtx) {
+		if ctx.ConnRequestNum() == 1 {
+			connections.Add(1)
 		}
-
-		require.EqualValues(t, 4, connections.Load())
 	})
+	g := generatorOf(t, planOf(address), 4)
+
+	for range 3 {
+		require.Zero(t, runOf(t, g, Constant(400, 100*time.Millisecond)).Total().Failed)
+	}
+
+	require.EqualValues(t, 4, connections.Load())
+}
+
+func TestAConnectionThatANodeClosedWhileIdleIsNoFailure(t *testing.T) {
+	plan := planOf(speak(t, func(c net.Conn) {
+		eachRequest(c, func(c net.Conn, _ []byte) {
+			fmt.Fprint(c, okAnswer)
+			c.Close()
+		})
+	}))
+	var g *Generator
+	plan.Operations[0].Check = func(*Call, []byte) Failure {
+		g.workers[0].conn.used = time.Now().Add(-2 * maxIdle)
+		return ""
+	}
+	g = generatorOf(t, plan, 1)
+
+	require.EqualValues(t, 3, runOf(t, g, Constant(30, 90*time.Millisecond)).Total().Completed)
 }

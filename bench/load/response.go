@@ -6,11 +6,10 @@ import (
 	"strconv"
 )
 
-// errResponse means that the peer doesn't speak the HTTP/1.1 that the generator reads: a status line and a
-// Content-Length. Deputy and the ceilings answer nothing else.
+// errResponse means that a response lacks an HTTP/1.1 status line or a Content-Length. Deputy and the ceilings send both.
 var errResponse = errors.New("response is not HTTP/1.1 with a Content-Length")
 
-// MaxResponseBytes bounds one answer, head and body. A token response has about a kilobyte.
+// MaxResponseBytes bounds one response, head and body. A token response has about a kilobyte.
 const MaxResponseBytes = 64 << 10
 
 var (
@@ -20,7 +19,7 @@ var (
 	closing       = []byte("\r\nConnection: close")
 )
 
-// response is where one answer begins and ends in a connection's buffer.
+// response is where one response begins and ends in a connection's buffer.
 type response struct {
 	status int
 	head   int // bytes of the head, with the empty line
@@ -28,7 +27,7 @@ type response struct {
 	close  bool
 }
 
-// parseHead reads the head of an answer. ok is false while bytes are missing. It reads what it needs and
+// parseHead reads the head of a response. ok is false while bytes are missing. It reads what it needs and
 // nothing else, so that the generator stays cheaper than the servers it measures.
 func parseHead(buf []byte) (r response, ok bool, err error) {
 	end := bytes.Index(buf, headEnd)

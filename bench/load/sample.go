@@ -1,291 +1,256 @@
 package load
 
 import (
-	"maps"
+	"cmp"
+	"runtime"
 	"sync"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/deputy-id/deputy/bench/result"
 )
 
-// Latencies are kept from a microsecond to a minute with three significant digits: about 200 kB a histogram.
 const (
-	shortestLatency   = time.Microsecond
-	longestLatency    = time.Minute
-	significantDigits = 3
+	// MaxLatency is the longest latency that a histogram holds. With three significant digits, one takes about 150 kB.
+	MaxLatency = time.Minute
+	// maxPoints bounds a series; a longer run has wider points.
+	maxPoints = 600
 )
 
-// Sample is what one run of a generator, or several added up, saw.
+// Sample is the outcome of one run.
 type Sample struct {
-	lock         sync.Mutex
-	Operations   []Operation // those of the plan
+	Operations   []*Tally // as in the plan
 	Elapsed      time.Duration
+	Timeout      time.Duration // as in the plan
 	GeneratorCPU time.Duration
-	Busiest      time.Duration // how long the loop that had most to do was not waiting; 0 where there are none
-	ServerCPU    time.Duration // 0 where the server's process isn't ours to look at
 }
 
-// Operation is what became of the requests of one kind. Offered = Sent + Skipped, and Sent = Succeeded + those failed.
-type Operation struct {
-	Offered   int64 // due; of a closed loop as many as were sent
-	Sent      int64
-	Succeeded int64
-	Late      int64 // of those sent: later than they were due by more than what the load allows
-	Skipped   int64 // due, and never sent: too many waited for their node
-	Missed    int64 // of those: a connection was free, and the generator had no time to use it
-	Failures  map[Failure]int64
-
-	Latency *hdrhistogram.Histogram // nanoseconds from when it was due; of a closed loop from when it was sent
-	Service *hdrhistogram.Histogram // from when it was sent; nil of a closed loop, where it is the same
-	Lag     *hdrhistogram.Histogram // by how much the generator itself was late; nil of a closed loop
-	series  *series                 // nil where none was asked for
-}
-
-// NewSample makes an empty one for so many operations.
-func NewSample(operations int) *Sample {
-	s := &Sample{Operations: make([]Operation, operations)}
-	for i := range s.Operations {
-		s.Operations[i] = Operation{Latency: NewHistogram(), Failures: make(map[Failure]int64)}
+func newSample(p *Plan, length time.Duration, open bool) *Sample {
+	s := &Sample{Timeout: p.Timeout}
+	for _, op := range p.Operations {
+		t := NewTally(op.Name)
+		if open {
+			t.service, t.Lag = newHistogram(3), newHistogram(3)
+		}
+		if len(p.Nodes) > 1 {
+			for _, node := range p.Nodes {
+				t.nodes = append(t.nodes, NewTally(node.Name))
+			}
+		}
+		t.width = time.Second * (1 + (length-1)/(maxPoints*time.Second))
+		for range 1 + (length-1)/t.width {
+			// Two digits are enough for a chart, and take a sixth of the memory.
+			t.series = append(t.series, &Tally{Errors: map[Failure]int64{}, Latency: newHistogram(2)})
+		}
+		s.Operations = append(s.Operations, t)
 	}
 	return s
 }
 
-// open prepares for an open load of that length.
-func (s *Sample) open() {
-	for i := range s.Operations {
-		s.Operations[i].Service, s.Operations[i].Lag = NewHistogram(), NewHistogram()
-	}
-}
-
-// WithSeries prepares for a series over a run of that length.
-func (s *Sample) WithSeries(length time.Duration) {
-	for i := range s.Operations {
-		s.Operations[i].series = newSeries(length)
-	}
-}
-
-// NewHistogram makes one of latencies in nanoseconds.
-func NewHistogram() *hdrhistogram.Histogram {
-	return hdrhistogram.New(int64(shortestLatency), int64(longestLatency), significantDigits)
-}
-
-// record clamps, so that recording can't fail: hardly anything takes longer than the longest latency anyway.
-func Add(h *hdrhistogram.Histogram, d time.Duration) {
-	_ = h.RecordValue(int64(min(max(d, shortestLatency), longestLatency)))
-}
-
-// observation is one call that is over.
-type observation struct {
-	due     time.Duration // since the run began; of a closed loop when it was sent
-	latency time.Duration
-	service time.Duration
-	lag     time.Duration
-	failure Failure
-	op      uint8
-	late    bool
-}
-
-const (
-	// flushEvery is how many observations are gathered before the lock of the sample is taken; flushAfter is how long they
-	// are kept at most, so that progress can be shown.
-	flushEvery = 256
-	flushAfter = 250 * time.Millisecond
-)
-
-// gathering keeps the observations of one goroutine until there are enough of them to take the sample's lock for.
-type gathering struct {
-	result  *Sample
-	list    []observation
-	flushed time.Time
-}
-
-func (g *gathering) begin(result *Sample, now time.Time) {
-	if g.list == nil {
-		g.list = make([]observation, 0, flushEvery)
-	}
-	g.result, g.flushed = result, now
-}
-
-func (g *gathering) keep(o observation, now time.Time) {
-	g.list = append(g.list, o)
-	if len(g.list) == flushEvery || g.old(now) {
-		g.flush(now)
-	}
-}
-
-// old reports whether something was kept back for long.
-func (g *gathering) old(now time.Time) bool {
-	return len(g.list) > 0 && now.Sub(g.flushed) > flushAfter
-}
-
-func (g *gathering) flush(now time.Time) {
-	g.result.record(g.list)
-	g.list = g.list[:0]
-	g.flushed = now
-}
-
-// record takes what a connection has gathered.
-func (s *Sample) record(gathered []observation) {
-	s.lock.Lock()
-	defer s.lock.Unlock()
-	for i := range gathered {
-		o := &gathered[i]
-		op := &s.Operations[o.op]
-		op.Sent++
-		if o.late {
-			op.Late++
-		}
-		if op.Lag != nil {
-			Add(op.Lag, o.lag)
-		}
-		if o.failure != "" {
-			op.Failures[o.failure]++
-			op.series.failed(o.due)
-			if o.failure == FailureTimeout { // it waited so long at least: leaving it out would hide the worst
-				Add(op.Latency, o.latency)
-				op.series.latency(o.due, o.latency)
-			}
-			continue
-		}
-		op.Succeeded++
-		Add(op.Latency, o.latency)
-		if op.Service != nil {
-			Add(op.Service, o.service)
-		}
-		op.series.succeeded(o.due, o.latency)
-	}
-}
-
-// Record counts successes of the first operation, for who measures without a generator.
-func (s *Sample) Record(latencies ...time.Duration) {
-	gathered := make([]observation, len(latencies))
-	for i, l := range latencies {
-		gathered[i].latency = l
-	}
-	s.record(gathered)
-}
-
-// Fail counts failures of an operation that were not seen when the answer came: they had counted as successes.
-func (s *Sample) Fail(operation int, kind Failure, n int64) {
-	if n <= 0 {
-		return
-	}
-	s.lock.Lock()
-	defer s.lock.Unlock()
-	s.Operations[operation].Succeeded -= n
-	s.Operations[operation].Failures[kind] += n
-}
-
-// Add joins another sample of the same plan into s. Series are dropped.
-func (s *Sample) Add(other *Sample) {
-	for i := range s.Operations {
-		s.Operations[i].add(&other.Operations[i])
-	}
-	s.Elapsed += other.Elapsed
-	s.GeneratorCPU += other.GeneratorCPU
-	s.Busiest += other.Busiest
-	s.ServerCPU += other.ServerCPU
-}
-
-func (op *Operation) add(other *Operation) {
-	op.Offered += other.Offered
-	op.Sent += other.Sent
-	op.Succeeded += other.Succeeded
-	op.Late += other.Late
-	op.Skipped += other.Skipped
-	op.Missed += other.Missed
-	for kind, n := range other.Failures {
-		op.Failures[kind] += n
-	}
-	op.Latency.Merge(other.Latency)
-	merge(&op.Service, other.Service)
-	merge(&op.Lag, other.Lag)
-	op.series = nil
-}
-
-func merge(into **hdrhistogram.Histogram, from *hdrhistogram.Histogram) {
-	if from == nil {
-		return
-	}
-	if *into == nil {
-		*into = NewHistogram()
-	}
-	(*into).Merge(from)
-}
-
-// Total is all operations as one.
-func (s *Sample) Total() *Operation {
-	total := &Operation{Latency: NewHistogram(), Failures: make(map[Failure]int64)}
-	for i := range s.Operations {
-		total.add(&s.Operations[i])
+// Total returns all operations as one.
+func (s *Sample) Total() *Tally {
+	total := NewTally("total")
+	for _, t := range s.Operations {
+		total.Add(t)
 	}
 	return total
 }
 
-// Succeeded counts the successes of all operations.
-func (s *Sample) Succeeded() (n int64) {
-	for i := range s.Operations {
-		n += s.Operations[i].Succeeded
-	}
-	return n
+// GeneratorShare returns the share of its CPUs that this process used during the run.
+func (s *Sample) GeneratorShare() float64 {
+	return s.GeneratorCPU.Seconds() / max(s.Elapsed, 1).Seconds() / float64(runtime.GOMAXPROCS(0))
 }
 
-// Failures counts those of all operations, by kind.
-func (s *Sample) Failures() map[Failure]int64 {
-	all := make(map[Failure]int64)
-	for i := range s.Operations {
-		for kind, n := range s.Operations[i].Failures {
-			all[kind] += n
+// Tally records the outcomes of a group of requests. Record and Skip are safe for concurrent use; read it only afterwards.
+type Tally struct {
+	result.Counts
+	Name    string
+	Missed  int64 // skipped although a connection was free
+	Errors  map[Failure]int64
+	Latency *hdrhistogram.Histogram // nanoseconds since the request was due
+	Lag     *hdrhistogram.Histogram // open load: the generator's own delay
+
+	lock    sync.Mutex
+	service *hdrhistogram.Histogram // open load: since the request was sent
+	nodes   []*Tally                // empty with a single node
+	series  []*Tally                // by due time, so that a stall shows when clients felt it
+	width   time.Duration           // of one point of the series
+}
+
+// NewTally returns an empty tally.
+func NewTally(name string) *Tally {
+	return &Tally{Name: name, Errors: map[Failure]int64{}, Latency: newHistogram(3)}
+}
+
+func newHistogram(digits int) *hdrhistogram.Histogram {
+	return hdrhistogram.New(int64(time.Microsecond), int64(MaxLatency), digits)
+}
+
+func observe(h *hdrhistogram.Histogram, d time.Duration) {
+	if h != nil {
+		_ = h.RecordValue(int64(min(max(d, time.Microsecond), MaxLatency))) // a clamped value always fits
+	}
+}
+
+// outcome is one finished or skipped request.
+type outcome struct {
+	node                  int
+	due                   time.Duration // since the start of the run
+	latency, waited, lag  time.Duration // latency includes the time waited for a connection
+	failure               Failure
+	late, skipped, missed bool
+}
+
+// Record counts a request that was made without a generator.
+func (t *Tally) Record(latency time.Duration, failure Failure) {
+	t.record(&outcome{latency: latency, failure: failure})
+}
+
+// Skip counts a request that was never sent.
+func (t *Tally) Skip() { t.record(&outcome{skipped: true}) }
+
+func (t *Tally) record(o *outcome) {
+	t.lock.Lock()
+	defer t.lock.Unlock()
+	t.count(o)
+	if t.nodes != nil {
+		t.nodes[o.node].count(o)
+	}
+	if t.series != nil {
+		t.series[min(int(o.due/t.width), len(t.series)-1)].count(o)
+	}
+}
+
+func (t *Tally) count(o *outcome) {
+	t.Offered++
+	if o.missed {
+		t.Missed++
+	}
+	if o.skipped {
+		t.Skipped++
+		return
+	}
+	t.Sent++
+	if o.late {
+		t.Late++
+	}
+	observe(t.Lag, o.lag)
+	if o.failure == "" {
+		t.Completed++
+		observe(t.service, o.latency-o.waited)
+	} else {
+		t.Failed++
+		t.Errors[o.failure]++
+	}
+	// Quick refusals would flatter the distribution. Leaving out timeouts would hide its tail.
+	if o.failure == "" || o.failure == result.ErrorTimeout {
+		observe(t.Latency, o.latency)
+	}
+}
+
+// Reject turns a completed request into a failed one, because a later check found the node's response wrong.
+func (t *Tally) Reject(node int, failure Failure) {
+	t.Completed--
+	t.Failed++
+	t.Errors[failure]++
+	if t.nodes != nil {
+		t.nodes[node].Reject(node, failure)
+	}
+}
+
+// Add adds a tally of the same nodes, without its series.
+func (t *Tally) Add(other *Tally) {
+	addCounts(&t.Counts, other.Counts)
+	t.Missed += other.Missed
+	for kind, n := range other.Errors {
+		t.Errors[kind] += n
+	}
+	t.Latency.Merge(other.Latency)
+	t.service, t.Lag = merged(t.service, other.service), merged(t.Lag, other.Lag)
+	for i, node := range other.nodes {
+		if i == len(t.nodes) {
+			t.nodes = append(t.nodes, NewTally(node.Name))
+		}
+		t.nodes[i].Add(node)
+	}
+}
+
+// merged adds one optional histogram to another.
+func merged(sum, h *hdrhistogram.Histogram) *hdrhistogram.Histogram {
+	if h != nil {
+		sum = cmp.Or(sum, newHistogram(3))
+		sum.Merge(h)
+	}
+	return sum
+}
+
+func addCounts(sum *result.Counts, c result.Counts) {
+	sum.Offered += c.Offered
+	sum.Sent += c.Sent
+	sum.Completed += c.Completed
+	sum.Failed += c.Failed
+	sum.Late += c.Late
+	sum.Skipped += c.Skipped
+}
+
+// Rate returns the completed requests per second.
+func (t *Tally) Rate(elapsed time.Duration) float64 {
+	return float64(t.Completed) / max(elapsed, 1).Seconds()
+}
+
+// ErrorShare returns the share of the offered requests that failed or were skipped.
+func (t *Tally) ErrorShare() float64 { return t.share(t.Failed + t.Skipped) }
+
+func (t *Tally) share(n int64) float64 { return float64(n) / float64(max(t.Offered, 1)) }
+
+// Subject converts the tally for a result.
+func (t *Tally) Subject(elapsed time.Duration) result.Subject {
+	return result.Subject{
+		Name: t.Name, Role: result.RoleMeasured, Seconds: elapsed.Seconds(), Counts: t.Counts, Errors: t.Errors, Rate: t.Rate(elapsed),
+		Latency: distribution(t.Latency), Service: distribution(t.service), Lag: distribution(t.Lag), Series: t.points(0, elapsed),
+	}
+}
+
+// ByNode returns a subject for each node, if there are several.
+func (t *Tally) ByNode(elapsed time.Duration) (nodes []result.Subject) {
+	for _, n := range t.nodes {
+		nodes = append(nodes, n.Subject(elapsed))
+	}
+	return nodes
+}
+
+// WarmUp converts the tally of a warm-up for a result.
+func (t *Tally) WarmUp(elapsed time.Duration) *result.WarmUp {
+	return &result.WarmUp{
+		Seconds: elapsed.Seconds(), Completed: t.Completed, Rate: t.Rate(elapsed), Errors: t.Errors, Series: t.points(-elapsed, elapsed),
+	}
+}
+
+func (t *Tally) points(shift, elapsed time.Duration) (points []result.Point) {
+	for i, p := range t.series {
+		if at := time.Duration(i) * t.width; at < elapsed { // an interrupted run ends early
+			l := p.Summary()
+			points = append(points, result.Point{
+				T: (at + shift).Seconds(), Offered: p.Offered, Completed: p.Completed, Errors: p.Failed, P50: l.P50, P99: l.P99, Max: l.Max,
+			})
 		}
 	}
-	return all
+	return points
 }
 
-// Failed counts the failures of all operations.
-func (s *Sample) Failed() (n int64) {
-	for i := range s.Operations {
-		n += s.Operations[i].Failed()
+func distribution(h *hdrhistogram.Histogram) *result.Distribution {
+	if h == nil {
+		return nil
 	}
-	return n
-}
-
-// Failed counts the failures.
-func (op *Operation) Failed() (n int64) {
-	for count := range maps.Values(op.Failures) {
-		n += count
+	d, err := result.NewDistribution(h)
+	if err != nil {
+		panic("BUG: encoding a histogram in memory failed: " + err.Error())
 	}
-	return n
+	return d
 }
 
-// Rate is successes a second.
-func (s *Sample) Rate() float64 {
-	if s.Elapsed <= 0 {
-		return 0
-	}
-	return float64(s.Succeeded()) / s.Elapsed.Seconds()
-}
-
-// Progress is how far a run has come.
-type Progress struct {
-	Offered, Sent, Succeeded, Failed, Skipped int64
-}
-
-// Progress may be asked while the run goes on.
-func (s *Sample) Progress() (p Progress) {
-	s.lock.Lock()
-	defer s.lock.Unlock()
-	for i := range s.Operations {
-		op := &s.Operations[i]
-		p.Offered += op.Offered
-		p.Sent += op.Sent
-		p.Succeeded += op.Succeeded
-		p.Failed += op.Failed()
-		p.Skipped += op.Skipped
-	}
-	return p
-}
-
-// Latency is a distribution in microseconds, as HDR histograms give it: each figure is exact to three digits.
+// Latency summarizes a distribution in microseconds.
 type Latency struct {
 	P50  float64 `json:"p50_us"`
 	P90  float64 `json:"p90_us"`
@@ -295,13 +260,11 @@ type Latency struct {
 	Mean float64 `json:"mean_us"`
 }
 
-// Latency summarizes that of all operations.
-func (s *Sample) Latency() Latency { return Summarize(s.Total().Latency) }
-
-// Summarize a histogram of nanoseconds.
-func Summarize(h *hdrhistogram.Histogram) Latency {
-	at := func(percentile float64) float64 { return microseconds(h.ValueAtPercentile(percentile)) }
-	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: microseconds(h.Max()), Mean: h.Mean() / 1e3}
+// Summary summarizes the latencies.
+func (t *Tally) Summary() Latency {
+	return Latency{P50: t.at(50), P90: t.at(90), P99: t.at(99), P999: t.at(99.9), Max: t.at(100), Mean: t.Latency.Mean() / 1e3}
 }
 
-func microseconds(nanoseconds int64) float64 { return float64(nanoseconds) / 1e3 }
+func (t *Tally) at(percentile float64) float64 {
+	return float64(t.Latency.ValueAtPercentile(percentile)) / 1e3
+}

@@ -5,15 +5,17 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/deputy-id/deputy/bench/result"
 )
 
 func TestPercentilesAreExactToThreeDigits(t *testing.T) {
-	s := NewSample(1)
+	s := NewTally("")
 	for n := 1; n <= 1000; n++ {
-		s.Record(time.Duration(n) * time.Millisecond)
+		s.Record(time.Duration(n)*time.Millisecond, "")
 	}
 
-	l := s.Latency()
+	l := s.Summary()
 
 	require.InEpsilon(t, 500_000, l.P50, 0.001)
 	require.InEpsilon(t, 900_000, l.P90, 0.001)
@@ -24,25 +26,24 @@ func TestPercentilesAreExactToThreeDigits(t *testing.T) {
 }
 
 func TestLatenciesBeyondTheHistogramAreClampedAndCounted(t *testing.T) {
-	s := NewSample(1)
-	s.Record(0, time.Hour)
-	require.EqualValues(t, 2, s.Succeeded())
-	require.EqualValues(t, 2, s.Operations[0].Latency.TotalCount())
-	require.InEpsilon(t, microseconds(int64(longestLatency)), s.Latency().Max, 0.001)
+	s := NewTally("")
+	s.Record(0, "")
+	s.Record(time.Hour, "")
+	require.EqualValues(t, 2, s.Completed)
+	require.EqualValues(t, 2, s.Latency.TotalCount())
+	require.InEpsilon(t, MaxLatency.Microseconds(), s.Summary().Max, 0.001)
 }
 
 func TestRoundsAddUp(t *testing.T) {
-	total := NewSample(1)
+	total := NewTally("")
 	for range 2 {
-		round := NewSample(1)
-		round.Record(time.Millisecond, 2*time.Millisecond, 3*time.Millisecond)
-		round.Fail(0, FailureTimeout, 1)
-		round.Elapsed, round.ServerCPU, round.GeneratorCPU = time.Second, time.Second/2, time.Second/4
+		round := NewTally("")
+		round.Record(time.Millisecond, "")
+		round.Record(time.Second, result.ErrorTimeout)
+		round.Skip()
 		total.Add(round)
 	}
-	require.EqualValues(t, 4, total.Succeeded())
-	require.EqualValues(t, 2, total.Failed())
-	require.InDelta(t, 2, total.Rate(), 1e-9)
-	require.Equal(t, time.Second, total.ServerCPU)
-	require.Equal(t, time.Second/2, total.GeneratorCPU)
+	require.Equal(t, result.Counts{Offered: 6, Sent: 4, Completed: 2, Failed: 2, Skipped: 2}, total.Counts)
+	require.EqualValues(t, 2, total.Errors[result.ErrorTimeout])
+	require.EqualValues(t, 4, total.Latency.TotalCount())
 }

@@ -15,7 +15,7 @@ const (
 	MaxLength = 24 * time.Hour
 )
 
-// Shape says when requests are due: at a rate that goes evenly from one to another over the length.
+// Shape defines when requests are due: at a rate that goes evenly from one to another over the length.
 type Shape struct {
 	From, To float64 // a second
 	Length   time.Duration
@@ -26,7 +26,7 @@ func Constant(rate float64, length time.Duration) Shape {
 	return Shape{From: rate, To: rate, Length: length}
 }
 
-// Validate says what is wrong with it.
+// Validate checks the bounds.
 func (s Shape) Validate() error {
 	for _, rate := range []float64{s.From, s.To} {
 		if !(rate > 0) || rate > MaxRate {

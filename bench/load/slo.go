@@ -2,12 +2,15 @@ package load
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/deputy-id/deputy/bench/result"
 )
 
-// Measure is what an objective speaks of.
+// Measure is the quantity that an objective limits.
 type Measure string
 
 // The measures besides percentiles.
@@ -76,7 +79,7 @@ func parseObjective(text string) (o Objective, err error) {
 	case MeasureRate:
 		o.Limit, err = ParseRate(limit)
 		if err == nil && !o.Above {
-			err = fmt.Errorf("a rate is to be above something: rate>%s", limit)
+			err = fmt.Errorf("a rate needs a lower limit: rate>%s", limit)
 		}
 	case MeasureMax, MeasureMean:
 		o.Limit, err = parseLatency(limit)
@@ -89,7 +92,7 @@ func parseObjective(text string) (o Objective, err error) {
 		return o, fmt.Errorf("%q: %w", text, err)
 	}
 	if o.Above && o.Measure != MeasureRate {
-		return o, fmt.Errorf("%q: only a rate can be asked to be above something", text)
+		return o, fmt.Errorf("%q: only a rate can have a lower limit", text)
 	}
 	return o, nil
 }
@@ -133,49 +136,49 @@ func parseShare(text string) (float64, error) {
 	return share, nil
 }
 
-// Measured is what an operation has of the objective, in the unit of its limit.
-func (o *Objective) Measured(op *Operation, elapsed time.Duration) float64 {
-	share := func(n int64) float64 {
-		if op.Offered == 0 {
-			return 0
+// Evaluate checks all operations of a sample together against the SLO.
+func (slo *SLO) Evaluate(s *Sample) *result.SLO {
+	verdict, total := &result.SLO{Text: slo.Text, Met: true}, s.Total()
+	for _, o := range slo.Objectives {
+		r := result.Objective{Text: o.Text, Limit: o.Limit, Unit: "us"}
+		switch o.Measure {
+		case MeasureErrors:
+			r.Measured, r.Unit = total.ErrorShare(), "share"
+		case MeasureSkipped:
+			r.Measured, r.Unit = total.share(total.Skipped), "share"
+		case MeasureLate:
+			r.Measured, r.Unit = total.share(total.Late), "share"
+		case MeasureRate:
+			r.Measured, r.Unit = total.Rate(s.Elapsed), "per second"
+		case MeasureMean: // a request without a latency counts as a timeout
+			missing := total.share(total.Offered - total.Latency.TotalCount())
+			r.Measured = ((1-missing)*total.Latency.Mean() + missing*float64(s.Timeout)) / 1e3
+		case MeasureMax:
+			r.Measured, r.Failed = total.Percentile(100)
+		default:
+			r.Measured, r.Failed = total.Percentile(o.Percentile)
 		}
-		return float64(n) / float64(op.Offered)
+		r.Met = !r.Failed && o.allows(r.Measured)
+		verdict.Met = verdict.Met && r.Met
+		verdict.Objectives = append(verdict.Objectives, r)
 	}
-	switch o.Measure {
-	case MeasureErrors:
-		return share(op.Failed() + op.Skipped)
-	case MeasureSkipped:
-		return share(op.Skipped)
-	case MeasureLate:
-		return share(op.Late)
-	case MeasureRate:
-		return float64(op.Succeeded) / elapsed.Seconds()
-	case MeasureMax:
-		return microseconds(op.Latency.Max())
-	case MeasureMean:
-		return op.Latency.Mean() / 1e3
-	}
-	return microseconds(op.Latency.ValueAtPercentile(o.Percentile))
+	return verdict
 }
 
-// Met reports whether a measured value is within the limit.
-func (o *Objective) Met(measured float64) bool {
-	switch {
-	case o.OrEqual && measured == o.Limit:
-		return true
-	case o.Above:
-		return measured > o.Limit
+// Percentile returns a latency percentile of all offered requests in microseconds. Failed and skipped requests rank
+// as the slowest. If the percentile falls on one of them, it returns MaxLatency and true.
+func (t *Tally) Percentile(percentile float64) (micros float64, failed bool) {
+	const rounding = 1e-6 // 99.9 % of 1,000 must not become 999.0000000001
+	rank := max(1, math.Ceil(percentile/100*float64(t.Offered)-rounding))
+	if rank > float64(t.Completed) {
+		return float64(MaxLatency.Microseconds()), true
 	}
-	return measured < o.Limit
+	return t.at(100 * rank / float64(t.Latency.TotalCount())), false
 }
 
-// Unit is that of the limit.
-func (o *Objective) Unit() string {
-	switch o.Measure {
-	case MeasureErrors, MeasureSkipped, MeasureLate:
-		return "share"
-	case MeasureRate:
-		return "per second"
+func (o *Objective) allows(measured float64) bool {
+	if measured == o.Limit {
+		return o.OrEqual
 	}
-	return "us"
+	return o.Above == (measured > o.Limit)
 }

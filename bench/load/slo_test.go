@@ -31,7 +31,7 @@ func TestWhatIsWrongWithAnSLOIsSaid(t *testing.T) {
 		"speed<2ms":        `measure "speed" is not known`,
 		"errors<2":         `not a share`,
 		"errors<NaN":       `not a share`,
-		"rate<5":           `above something`,
+		"rate<5":           `lower limit`,
 		"p99<2ms,p99<3ms":  `limited twice`,
 		"p99<2ms,,max<1ms": `has no < or >`,
 	} {
@@ -41,20 +41,23 @@ func TestWhatIsWrongWithAnSLOIsSaid(t *testing.T) {
 	}
 }
 
-func TestAnSLOIsHeldAgainstWhatWasMeasured(t *testing.T) {
-	s := NewSample(1)
-	for range 98 {
-		s.Record(time.Millisecond)
+func TestFailedAndSkippedRequestsRankAsTheSlowest(t *testing.T) {
+	tally := NewTally("")
+	for range 88 {
+		tally.Record(time.Millisecond, "")
 	}
-	s.Record(5*time.Millisecond, 5*time.Millisecond)
-	op := &s.Operations[0]
-	op.Offered, op.Skipped = 110, 10
-
-	slo, err := ParseSLO("p50<2ms,p99<2ms,errors<=10%,rate>40")
-	require.NoError(t, err)
-	var met []bool
-	for _, o := range slo.Objectives {
-		met = append(met, o.Met(o.Measured(op, 2*time.Second)))
+	for range 4 {
+		tally.Record(5*time.Millisecond, "")
+		tally.Record(time.Microsecond, "http 503")
+		tally.Skip()
 	}
-	require.Equal(t, []bool{true, false, true, true}, met)
+	s := &Sample{Operations: []*Tally{tally}, Elapsed: 2 * time.Second, Timeout: time.Second}
+	for text, want := range map[string]bool{
+		"p88<2ms": true, "p89<2ms": false, "p92<6ms": true, "p93<1h": false, "max<1h": false, "mean<80ms": false, "mean<82ms": true,
+		"errors<=8%": true, "errors<8%": false, "skipped<5%": true, "rate>45": true, "rate>46": false, "p50<2ms,p99<2ms": false,
+	} {
+		slo, err := ParseSLO(text)
+		require.NoError(t, err)
+		require.Equal(t, want, slo.Evaluate(s).Met, text)
+	}
 }

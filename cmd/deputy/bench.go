@@ -6,24 +6,28 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/deputy-id/deputy/bench"
-	"github.com/deputy-id/deputy/bench/report"
-	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/bench/result"
 )
 
 func (a *app) benchCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "bench",
-		Short: "Measure a cluster, against what the machine could do at best",
+		Short: "Measure a cluster and compare it with the machine's limits",
 	},
-		a.benchLoad(bench.WorkloadMint, "Tokens by client_credentials, against an HTTP handler that only signs"),
-		a.benchLoad(bench.WorkloadIntrospect, "Introspection of tokens seen before, against an HTTP handler that only looks them up"),
-		a.benchRun(), a.benchLatency(), a.benchWrites(), a.benchScale(), a.benchSim(), a.benchFill(), a.benchCompare(), a.benchReport(), benchCeilings(a), benchSelf(a), benchNode(a), benchRaft(a),
+		a.benchThroughput(bench.WorkloadMint, "Tokens by client_credentials, against an HTTP handler that only signs"),
+		a.benchThroughput(bench.WorkloadIntrospect, "Introspection of tokens seen before, against an HTTP handler that only looks them up"),
+		a.benchRun(), a.benchLatency(), a.benchWrites(), a.benchScale(), a.benchSim(), a.benchFill(), a.benchCompare(), a.benchReport(),
+		a.benchCeilings(),
+		a.benchChild("self-server", "one node in memory", bench.ServeSelf),
+		a.benchChild("node-server", "one node of a benchmark's own cluster", bench.ServeNode),
+		a.benchChild("raft-server", "one member of bare raft", bench.ServeRaft),
 	)
 }
 
@@ -33,9 +37,9 @@ type benchReport interface {
 }
 
 // errMissed is the failure of a benchmark that ran well and found too little.
-var errMissed = errors.New("the ratio asked for was missed")
+var errMissed = errors.New("the target was missed")
 
-// benchmark makes the RunE of a benchmark: the report is shown, also beside an error, and met says whether it is
+// benchmark makes the RunE of a benchmark: the report is shown, also beside an error, and met reports whether it is
 // enough.
 func (a *app) benchmark(require *bool, act func(ctx context.Context, log *slog.Logger) (report benchReport, met bool, err error)) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
@@ -62,14 +66,40 @@ func (a *app) nodesFlag(cmd *cobra.Command, nodes *[]string) {
 	cmd.Flags().StringSliceVar(nodes, "nodes", nil, "nodes to load, such as http://127.0.0.1:8401,http://127.0.0.1:8402 (default those of --addr)")
 }
 
-func (a *app) benchClient(nodes []string) (*client.Client, error) {
+// benchRemote connects to running nodes.
+func (a *app) benchRemote(r *bench.Remote, nodes []string) error {
 	if len(nodes) > 0 {
 		a.address = strings.Join(nodes, ",")
 	}
-	return a.client()
+	o, err := a.clientOptions()
+	if err != nil {
+		return err
+	}
+	if r.Trust != nil {
+		o.Transport = &http.Transport{TLSClientConfig: r.Trust}
+	}
+	r.Token = o.Token
+	r.Client, err = newClient(o)
+	return err
 }
 
-func (a *app) benchLoad(workload bench.Workload, short string) *cobra.Command {
+// turnsFlags adds the flags of a benchmark that takes turns with its ceilings.
+func turnsFlags(cmd *cobra.Command, t *bench.Turns, defaults bench.Turns, connections string) {
+	flags := cmd.Flags()
+	flags.IntVar(&t.Connections, connections, defaults.Connections, "connections, each with one request in flight")
+	flags.DurationVar(&t.Duration, "duration", defaults.Duration, "measured time of the nodes, and of each ceiling")
+	flags.DurationVar(&t.WarmUp, "warm-up", defaults.WarmUp, warmUpHelp)
+	flags.IntVar(&t.Rounds, "rounds", defaults.Rounds, "rounds in which the nodes and the ceilings take turns")
+}
+
+const (
+	warmUpHelp = "time under load before the measurement; shown, but not counted"
+	maxLagHelp = "the run is INVALID if p99 of the generator's own delay is higher"
+	remoteHelp = `In a running cluster, the run creates objects named bench-RANDOM-* and deletes them at the end, so several runs
+can load the cluster together. Ctrl-C prints the results so far and also cleans up.`
+)
+
+func (a *app) benchThroughput(workload bench.Workload, short string) *cobra.Command {
 	o := bench.Options{Workload: workload}
 	var nodes []string
 	var self, require bool
@@ -78,45 +108,34 @@ func (a *app) benchLoad(workload bench.Workload, short string) *cobra.Command {
 		Short: short,
 		Long: short + `.
 
-The load is closed-loop: a connection asks again once it has its answer. Ceilings run in a process of their
-own; they read the same requests and answer as many bytes, and take turns with what is measured. The ratio is
-the median of all turns.
+The load is a closed loop: each connection waits for a response before it sends again. The ceilings run in a separate
+process, read the same requests and return as many bytes. They take turns with the nodes. The ratio is the median of all rounds.
 
-With --self the run brings up one server in memory, pins it and the ceilings to one core and the generator to
-the others: that is the figure to compare. Without it, the nodes given are loaded as they are; the run makes
-agent bench-agent and application bench-app there, and removes them.`,
+--self starts one server in memory. It pins the server and the ceilings to one core, and the generator to the others.
+The targets apply to that setup.
+
+` + remoteHelp,
 		Example: fmt.Sprintf(`  deputy bench %[1]s --self
   deputy bench %[1]s --nodes http://127.0.0.1:8401,http://127.0.0.1:8402 --concurrency 128 --duration 30s -o json`, workload),
 		Args: exactly(),
 	}
-	a.measure(cmd, &require, func(ctx context.Context, p *report.Progress, log *slog.Logger) (finding, error) {
+	a.measure(cmd, &require, func(ctx context.Context, host bench.Host) (*result.Result, error) {
+		o.Host = host
 		if require && !self {
-			return finding{}, usagef("--require needs --self: the ratio asked for is that of one server core")
-		}
-		var err error
-		if o.Binary, err = os.Executable(); err != nil {
-			return finding{}, fmt.Errorf("finding this binary: %w", err)
+			return nil, usagef("--require needs --self, because the target applies to one server core")
 		}
 		if !self {
-			if o.Client, err = a.benchClient(nodes); err != nil {
-				return finding{}, err
+			if err := a.benchRemote(&o.Remote, nodes); err != nil {
+				return nil, err
 			}
 		}
-		o.Progress, o.Logger, o.Stderr = p, log, p.Or(a.err)
-		found, err := bench.Run(ctx, o)
-		if found == nil {
-			return finding{}, err
-		}
-		return finding{found.Result(), found.WriteTable}, err
+		return bench.Run(ctx, o)
 	})
 	flags := cmd.Flags()
 	a.nodesFlag(cmd, &nodes)
-	flags.BoolVar(&self, "self", false, "bring up one server on one core, and measure that")
+	flags.BoolVar(&self, "self", false, "start one server on one core and measure it")
 	cmd.MarkFlagsMutuallyExclusive("self", "nodes")
-	flags.IntVar(&o.Concurrency, "concurrency", bench.DefaultConcurrency, "connections")
-	flags.DurationVar(&o.Duration, "duration", bench.DefaultDuration, "measured time of the nodes, and of each ceiling")
-	flags.DurationVar(&o.WarmUp, "warm-up", bench.DefaultWarmUp, "time before that, shown but not counted")
-	flags.IntVar(&o.Rounds, "rounds", bench.DefaultRounds, "turns to take")
+	turnsFlags(cmd, &o.Turns, bench.DefaultTurns(), "concurrency")
 	if workload == bench.WorkloadIntrospect {
 		flags.IntVar(&o.WarmTokens, "tokens", bench.DefaultWarmTokens, "distinct tokens")
 		flags.BoolVar(&o.Cold, "cold", false, "with --self: tokens that the server has not seen, against an HTTP handler that verifies each")
@@ -124,10 +143,10 @@ agent bench-agent and application bench-app there, and removes them.`,
 	if workload == bench.WorkloadMint {
 		flags.StringVar((*string)(&o.SigningAlg), "signing-alg", "", "EdDSA, the default, or ES256: how the tokens are signed, and what the ceiling signs with")
 		flags.BoolVar(&o.SecretOnly, "secret-only", false, "mint by client_secret alone, without private_key_jwt and DPoP beside it")
-		flags.IntVar(&o.Policies, "policies", 0, "with --self: policies beside those that a new cluster comes with; every tenth applies to each mint")
+		flags.IntVar(&o.Policies, "policies", 0, "with --self: additional policies; every tenth applies to each mint")
 	}
 	flags.StringVar(&o.Profile, "cpu-profile", "", "with --self: write a CPU profile of the server to this file")
-	flags.BoolVar(&require, "require", false, "fail where the ratio asked for is missed")
+	flags.BoolVar(&require, "require", false, "fail if the target ratio is missed")
 	return cmd
 }
 
@@ -176,7 +195,7 @@ server, times the next one until it is ready, and compares the two workloads the
 	flags.DurationVar(&o.Round, "round", bench.DefaultScaleRound, "length of a turn")
 	flags.BoolVar(&restart, "restart", false, "measure the restart of a server with such a data folder instead")
 	flags.StringVar(&folder, "folder", "", "with --restart: where to make the data folders (default that of temporary files); they are removed")
-	flags.BoolVar(&require, "require", false, "fail where the ratio asked for is missed")
+	flags.BoolVar(&require, "require", false, "fail if the target ratio is missed")
 	return cmd
 }
 
@@ -192,11 +211,11 @@ with bench-load-. They stay: load a cluster that may be thrown away.`,
 		Args:    exactly(),
 	}
 	cmd.RunE = a.benchmark(nil, func(ctx context.Context, log *slog.Logger) (benchReport, bool, error) {
-		var err error
-		if o.Client, err = a.benchClient(nodes); err != nil {
+		var remote bench.Remote
+		if err := a.benchRemote(&remote, nodes); err != nil {
 			return nil, false, err
 		}
-		o.Logger = log
+		o.Client, o.Logger = remote.Client, log
 		report, err := bench.Load(ctx, o)
 		if err != nil {
 			return nil, false, err
@@ -208,29 +227,17 @@ with bench-load-. They stay: load a cluster that may be thrown away.`,
 	flags.IntVar(&o.Agents, "agents", bench.DefaultScaleAgents, "agents")
 	flags.IntVar(&o.Delegations, "delegations", bench.DefaultScaleDelegations, "delegations")
 	flags.IntVar(&o.Batch, "batch", bench.DefaultLoadBatch, "objects in one request")
-	flags.IntVar(&o.Concurrency, "concurrency", bench.DefaultLoadConcurrency, "requests under way")
+	flags.IntVar(&o.Concurrency, "concurrency", bench.DefaultLoadConcurrency, "requests in flight")
 	return cmd
 }
 
-// benchCeilings is the process that a run measures the machine with.
-func benchCeilings(a *app) *cobra.Command {
+func (a *app) benchCeilings() *cobra.Command {
 	var o bench.CeilingOptions
-	var kinds []string
-	cmd := &cobra.Command{
-		Use:    "ceiling-server",
-		Short:  "Serve the ceilings of a benchmark on loopback until standard input ends",
-		Hidden: true,
-		Args:   exactly(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			a.started = true
-			for _, kind := range kinds {
-				o.Kinds = append(o.Kinds, bench.Ceiling(kind))
-			}
-			return bench.ServeCeilings(cmd.Context(), o, a.in, a.out)
-		},
-	}
+	cmd := a.benchChild("ceiling-server", "a benchmark's ceilings", func(ctx context.Context, in io.Reader, out io.Writer) error {
+		return bench.ServeCeilings(ctx, o, in, out)
+	})
 	flags := cmd.Flags()
-	flags.StringArrayVar(&kinds, "kind", nil, "empty, sign, verify or lookup (repeatable)")
+	flags.StringArrayVar(&o.Kinds, "kind", nil, "empty, sign, verify or lookup (repeatable)")
 	flags.IntVar(&o.BodyBytes, "body-bytes", bench.DefaultBodyBytes, "length of an answer's body")
 	flags.IntVar(&o.TokenBytes, "token-bytes", bench.DefaultTokenBytes, "length of a signed token")
 	flags.StringVar(&o.VerifyKey, "verify-key", "", "Ed25519 public key to verify by, base64url")
@@ -238,16 +245,13 @@ func benchCeilings(a *app) *cobra.Command {
 	return cmd
 }
 
-// benchSelf is the server that a run brings up for itself.
-func benchSelf(a *app) *cobra.Command {
+// benchChild is a hidden command that a benchmark runs as a child process.
+func (a *app) benchChild(use, what string, serve func(context.Context, io.Reader, io.Writer) error) *cobra.Command {
 	return &cobra.Command{
-		Use:    "self-server",
-		Short:  "Serve one node in memory on loopback until standard input ends",
-		Hidden: true,
-		Args:   exactly(),
+		Use: use, Short: "Serve " + what + " on loopback until standard input ends", Hidden: true, Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			a.started = true
-			return bench.ServeSelf(cmd.Context(), a.in, a.out)
+			return serve(cmd.Context(), a.in, a.out)
 		},
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"regexp"
@@ -21,12 +20,6 @@ import (
 	"github.com/deputy-id/deputy/bench/result"
 )
 
-// finding is what a benchmark ends with.
-type finding struct {
-	result *result.Result
-	table  func(io.Writer) error // nil for that of all results
-}
-
 // resultFiles are where a result goes besides the terminal.
 type resultFiles struct {
 	json, html string
@@ -35,7 +28,7 @@ type resultFiles struct {
 
 // measure makes the RunE of a benchmark that finds a result, and the flags of where it goes: the result is shown also
 // beside an error, such as one of cleaning up. Require is nil where nothing is asked for.
-func (a *app) measure(cmd *cobra.Command, require *bool, act func(context.Context, *report.Progress, *slog.Logger) (finding, error)) {
+func (a *app) measure(cmd *cobra.Command, require *bool, act func(context.Context, bench.Host) (*result.Result, error)) {
 	var files resultFiles
 	flags := cmd.Flags()
 	flags.StringVar(&files.json, "json", "", "write the result to this file as well, for bench compare and bench report")
@@ -53,15 +46,19 @@ func (a *app) measure(cmd *cobra.Command, require *bool, act func(context.Contex
 		if a.output == formatTable {
 			progress = report.NewProgress(a.err, terminalWidth(a.err), time.Now)
 		}
-		begun := a.now()
-		found, err := act(cmd.Context(), progress, slog.New(slog.NewTextHandler(progress.Or(a.err), nil)))
+		binary, err := os.Executable()
+		if err != nil {
+			return fmt.Errorf("finding this binary: %w", err)
+		}
+		begun, stderr := a.now(), progress.Or(a.err)
+		found, err := act(cmd.Context(), bench.Host{Binary: binary, Progress: progress, Logger: slog.New(slog.NewTextHandler(stderr, nil)), Stderr: stderr})
 		progress.Done()
-		if found.result == nil {
+		if found == nil {
 			return err
 		}
-		a.stamp(found.result, begun)
-		err = errors.Join(err, files.time(found.result), a.showFinding(found), files.write(found.result), invalidRun(found.result))
-		if err == nil && require != nil && *require && !met(found.result) {
+		a.stamp(found, begun)
+		err = errors.Join(err, files.time(found), a.showResult(found), files.write(found), invalidRun(found))
+		if err == nil && require != nil && *require && !met(found) {
 			return errMissed
 		}
 		return err
@@ -96,14 +93,11 @@ func commandOf(args []string) []string {
 	return command
 }
 
-func (a *app) showFinding(f finding) error {
-	switch {
-	case a.output == formatJSON:
-		return f.result.Write(a.out)
-	case f.table != nil:
-		return f.table(a.out)
+func (a *app) showResult(r *result.Result) error {
+	if a.output == formatJSON {
+		return r.Write(a.out)
 	}
-	return report.Table(a.out, f.result)
+	return report.Table(a.out, r)
 }
 
 // check finds a file that can't be written before minutes are spent on what goes into it.

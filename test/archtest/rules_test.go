@@ -169,8 +169,9 @@ var layers = []layer{
 		reason:    "what is shown of a result is made from the result alone, or one from a file could not be shown",
 	},
 	{
-		dir:    "bench/load",
-		reason: "a generator knows requests and answers as bytes; were it to know what they mean, it would come to spare the server it measures",
+		dir:       "bench/load",
+		mayImport: []string{"bench/result"},
+		reason:    "a generator knows requests and answers as bytes; were it to know what they mean, it would come to spare the server it measures",
 	},
 	{
 		dir:       "bench",
@@ -358,7 +359,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "unsafe",
-		users:     []string{"tokens", "api", "revocation", "client", "bench/load"},
+		users:     []string{"tokens", "api", "revocation", "client"},
 		alsoTests: true,
 		reason:    "only where a measured hot path asks for it, or a system call that the standard library has no function for, in one small file that states the lifetime rule",
 	},
