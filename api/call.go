@@ -3,9 +3,11 @@ package api
 import (
 	"bytes"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"sync"
 	"time"
+	"unsafe"
 
 	"github.com/valyala/fasthttp"
 
@@ -221,4 +223,31 @@ func EqualFold(a []byte, b string) bool {
 		}
 	}
 	return true
+}
+
+// TextOf views bytes as a string without copying them, for lookups on the hot path.
+//
+// Lifetime rule: the result is valid only while the bytes are not changed, so it must not outlive the call
+// that it is passed to, and nothing may keep it. Use it for map lookups, hashing and comparisons alone.
+func TextOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// sourceOf returns the client's address, or the zero value if it is unknown.
+func (a *API) sourceOf(ctx *fasthttp.RequestCtx) netip.Addr {
+	if forwarded, ok := ctx.UserValue(forwardedKey).(*envelope); ok {
+		return forwarded.source
+	}
+	client := PeerOf(ctx)
+	if len(a.TrustedProxies) == 0 || !a.TrustsProxy(client) {
+		return client
+	}
+	return a.behindProxy(ctx, client)
+}
+
+// PeerOf returns the address that the connection comes from: the client's or that of a proxy.
+func PeerOf(ctx *fasthttp.RequestCtx) netip.Addr {
+	tcp, ok := ctx.RemoteAddr().(*net.TCPAddr)
+	if !ok {
+		return netip.Addr{}
+	}
+	return tcp.AddrPort().Addr().Unmap()
 }

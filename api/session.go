@@ -92,14 +92,15 @@ func (a *API) PoliciesOf(c *Call) *cedar.Set {
 // has no lease has decided nothing. Of several decisions in one request the last one counts, which is the
 // one that it was answered by.
 func (a *API) noteHits(c *Call) {
-	if c.Session.Request.Agent == nil || c.ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable {
+	found := c.Session.Grant.Diagnostics()
+	if len(found.Forbidding)+len(found.Monitored) == 0 || c.ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable {
 		return
 	}
 	scopes := c.Session.Request.Requested
 	if scopes == "" {
 		scopes = c.Session.Request.Agent.DefaultScopes
 	}
-	a.Hits.Note(c.Session.Grant.Diagnostics(), Hit{Agent: c.Session.Request.Agent.Name, Scopes: scopes, Now: c.now})
+	a.Hits.Note(found, Hit{Agent: c.Session.Request.Agent.Name, Scopes: scopes, Now: c.now})
 }
 
 // PrepareSession adds what every request to policy has in common, also a simulated one.

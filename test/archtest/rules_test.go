@@ -361,7 +361,7 @@ var restrictions = []restricted{
 		path:      "unsafe",
 		users:     []string{"tokens", "api", "revocation", "client"},
 		alsoTests: true,
-		reason:    "only where a measured hot path asks for it, or a system call that the standard library has no function for, in one small file that states the lifetime rule",
+		reason:    "only where a measured hot path asks for it, or a system call that the standard library has no function for, in one place that states the lifetime rule",
 	},
 }
 

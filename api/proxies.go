@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"net"
 	"net/netip"
 
 	"github.com/valyala/fasthttp"
@@ -12,19 +11,12 @@ import (
 // has one did not begin at the proxy.
 var headersOfProxies = [...]string{"Forwarded", "X-Real-Ip"}
 
-// sourceOf returns the client's address; the zero Addr where it is not known. X-Forwarded-For is believed only from the
+// behindProxy returns the address of a trusted proxy's client; the zero Addr where it is not known. X-Forwarded-For is believed only from the
 // configured proxies, and read from the right: the first address that is not such a proxy is the client.
 //
 // What can't be read is an unknown address, and never that of the proxy: policies let a proxy's network in, and so would
 // let in every client of a proxy that writes the header in another way.
-func (a *API) sourceOf(ctx *fasthttp.RequestCtx) netip.Addr {
-	if forwarded, ok := ctx.UserValue(forwardedKey).(*envelope); ok {
-		return forwarded.source
-	}
-	client := PeerOf(ctx)
-	if len(a.TrustedProxies) == 0 || !a.TrustsProxy(client) {
-		return client
-	}
+func (a *API) behindProxy(ctx *fasthttp.RequestCtx, client netip.Addr) netip.Addr {
 	headers := ctx.Request.Header.PeekAll(fasthttp.HeaderXForwardedFor)
 	if len(headers) == 0 {
 		for _, name := range headersOfProxies {
@@ -39,15 +31,6 @@ func (a *API) sourceOf(ctx *fasthttp.RequestCtx) netip.Addr {
 		client = readHop(string(bytes.TrimSpace(hops[i])))
 	}
 	return client
-}
-
-// PeerOf returns the address that the connection comes from: the client's or that of a proxy.
-func PeerOf(ctx *fasthttp.RequestCtx) netip.Addr {
-	tcp, ok := ctx.RemoteAddr().(*net.TCPAddr)
-	if !ok {
-		return netip.Addr{}
-	}
-	return tcp.AddrPort().Addr().Unmap()
 }
 
 // readHop reads one element of X-Forwarded-For: an address, which some proxies follow with the port that the client
