@@ -358,8 +358,8 @@ func TestFailuresCountAgainstTheSLOAndTheVerdictAndComeFirst(t *testing.T) {
 }
 
 func TestIdleCostIsReportedApartFromTheCostPerRequest(t *testing.T) {
-	idle := []*usage{{seconds: 2, allocs: 200, Node: result.Node{CPU: 0.04}}}
-	loaded := []*usage{{seconds: 10, allocs: 1300, Node: result.Node{CPU: 0.21, Requests: 100}}}
+	idle := []*usage{{seconds: 2, allocs: 5200, scrapeAllocs: 5000, Node: result.Node{CPU: 0.04}}}
+	loaded := []*usage{{seconds: 10, allocs: 6300, Node: result.Node{CPU: 0.21, Requests: 100}}}
 	s := result.Subject{Counts: result.Counts{Completed: 100}}
 
 	node := nodeCosts(idle, loaded)[0]

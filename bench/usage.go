@@ -57,6 +57,7 @@ func (s *servers) scrape(ctx context.Context) []metrics {
 type usage struct {
 	result.Node
 	seconds, allocs float64
+	scrapeAllocs    float64 // idle usage only: every period contains one scrape, whatever its length
 }
 
 // usageSince returns the usage of each node since an earlier scrape. It is nil for a node that missed either scrape.
@@ -90,15 +91,24 @@ func (s *servers) measureIdle(ctx context.Context, run time.Duration) []*usage {
 		return nil
 	}
 	s.Progress.Show(report.Tick{Phase: "measuring the idle cost"})
+	s.scrape(ctx) // the first scrape fills the node's buffers
+	scrapes := s.usageSince(ctx, s.scrape(ctx))
 	before := s.scrape(ctx)
 	_ = load.Pause(ctx, min(idleTime, run)) // the next step notices an interrupt
-	return s.usageSince(ctx, before)
+	idle := s.usageSince(ctx, before)
+	for i, u := range idle {
+		if u != nil && scrapes[i] != nil {
+			u.scrapeAllocs = min(u.allocs, scrapes[i].allocs)
+		}
+	}
+	return idle
 }
 
 // above returns the CPU seconds, allocations and requests beyond the idle usage for the same time.
 func (u *usage) above(idle *usage) (cpu, allocs, requests float64) {
 	scale := u.seconds / idle.seconds
-	return u.CPU - scale*idle.CPU, u.allocs - scale*idle.allocs, float64(u.Requests) - scale*float64(idle.Requests)
+	allocs = u.allocs - idle.scrapeAllocs - scale*(idle.allocs-idle.scrapeAllocs)
+	return u.CPU - scale*idle.CPU, allocs, float64(u.Requests) - scale*float64(idle.Requests)
 }
 
 // perRequest returns microseconds and allocations per request. The CPU time is unknown if it vanishes in the idle cost's noise.
