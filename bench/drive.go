@@ -36,8 +36,7 @@ func Drive(ctx context.Context, o DriveOptions) (*result.Result, error) {
 	if o.Stall > 0 {
 		d.fault = (*drive).stallNode
 	}
-	servers := serverOptions{Host: o.Host, remote: o.Remote, count: o.OwnNodes, folder: o.Folder, secure: o.TLS}
-	return setup{serverOptions: servers, pinned: o.Self && o.Pin}.run(ctx, d.run)
+	return setup{Host: o.Host, remote: o.Remote, count: o.OwnNodes, folder: o.Folder, secure: o.TLS, pinned: o.Self && o.Pin}.run(ctx, d.run)
 }
 
 // drive is the state of one Drive.

@@ -70,14 +70,12 @@ func (o *DriveOptions) setDefaults() {
 	if o.Closed {
 		o.Connections = cmp.Or(o.Connections, DefaultConcurrency)
 	}
-	o.Connections = cmp.Or(o.Connections, DefaultOpenConnections)
 	o.Rate = cmp.Or(o.Rate, DefaultRate)
 	o.Duration = cmp.Or(o.Duration, DefaultDuration)
 	o.Step = cmp.Or(o.Step, DefaultStep)
 	o.LateAfter = cmp.Or(o.LateAfter, load.DefaultLateAfter)
 	o.MaxLag = cmp.Or(o.MaxLag, DefaultMaxLag)
 	o.Zipf = cmp.Or(o.Zipf, DefaultZipf)
-	o.Batch = cmp.Or(o.Batch, DefaultBatchSize)
 }
 
 func (o *DriveOptions) validate(w *DriveWorkload) error {
@@ -102,12 +100,12 @@ func (o *DriveOptions) validate(w *DriveWorkload) error {
 		within("--warm-up", o.WarmUp, 0, maxRun-minRound),
 		within("the duration", o.shape().Length, minRound, maxRun-o.WarmUp),
 		o.shape().Validate(),
-		within("--concurrency", o.Connections, 1, load.MaxConnections),
+		boundOption("--concurrency", &o.Connections, DefaultOpenConnections, 1, load.MaxConnections),
 		within("--timeout", o.Timeout, 0, load.MaxLatency),
 		within("--backlog", o.Backlog, 0, load.MaxBacklog),
 
 		within("--tokens", o.Tokens, 0, MaxPool),
-		within("--batch", o.Batch, 1, maxBatch),
+		boundOption("--batch", &o.Batch, DefaultBatchSize, 1, maxBatch),
 		refuse(!(o.Zipf > 1 && o.Zipf <= 10), "--zipf must be above 1 and at most 10"),
 		refuse(o.PerMint < 0 || o.RevokeEvery < 0, "--introspections and --revoke-every cannot be negative"),
 	)

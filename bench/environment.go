@@ -21,16 +21,12 @@ func environmentOf() result.Environment {
 		return out
 	}
 	out.Version = info.Main.Version
-	changed := false
-	for _, setting := range info.Settings {
-		switch setting.Key {
-		case "vcs.revision":
-			out.Commit = setting.Value
-		case "vcs.modified":
-			changed = setting.Value == "true"
-		}
+	settings := make(map[string]string)
+	for _, s := range info.Settings {
+		settings[s.Key] = s.Value
 	}
-	if changed && out.Commit != "" {
+	out.Commit = settings["vcs.revision"]
+	if settings["vcs.modified"] == "true" {
 		out.Commit += "+changes"
 	}
 	return out

@@ -50,7 +50,7 @@ func MeasureLatency(ctx context.Context, o LatencyOptions) (*result.Result, erro
 	if err := cmp.Or(m.plan.check(Turns{Connections: DefaultConcurrency}, maxRun), within("--maximum", o.Maximum, minRound, maxRun)); err != nil {
 		return nil, err
 	}
-	return setup{serverOptions: serverOptions{Host: o.Host}, pinned: o.Pin}.run(ctx, m.measure)
+	return setup{Host: o.Host, pinned: o.Pin}.run(ctx, m.measure)
 }
 
 // latencyRun is the state of one MeasureLatency.

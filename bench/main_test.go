@@ -53,7 +53,7 @@ func host(t *testing.T) Host { return Host{Binary: deputy(t), Stderr: t.Output()
 // testServers starts count nodes, or one in memory for 0.
 func testServers(t *testing.T, count int) *servers {
 	t.Helper()
-	s, err := startServers(t.Context(), serverOptions{Host: host(t), folder: t.TempDir(), count: count})
+	s, err := startServers(t.Context(), setup{Host: host(t), folder: t.TempDir(), count: count})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.close()) })
 	return s

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -26,20 +27,19 @@ func allowedCPUs() ([]int, error) {
 	return cpus, nil
 }
 
-// ownThreads are the ids of this process's threads. Any of them may have ended since.
-func ownThreads() (ids []int, err error) {
+// eachThread calls visit with the id of every thread of this process. It ignores threads that have ended meanwhile.
+func eachThread(visit func(id int) error) error {
 	threads, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return nil, fmt.Errorf("listing threads: %w", err)
-	}
 	for _, thread := range threads {
 		id, err := strconv.Atoi(thread.Name())
-		if err != nil {
-			return nil, fmt.Errorf("listing threads: %w", err)
+		if err == nil {
+			err = visit(id)
 		}
-		ids = append(ids, id)
+		if err != nil && !errors.Is(err, syscall.ESRCH) {
+			return err
+		}
 	}
-	return ids, nil
+	return err
 }
 
 // pinSelf moves every thread of this process to the CPUs. Threads made later inherit that from their makers.
@@ -50,42 +50,29 @@ func pinSelf(cpus []int) error {
 	}
 	// A thread may be made by one not moved yet; a second pass finds it.
 	for range 2 {
-		threads, err := ownThreads()
-		if err != nil {
-			return err
-		}
-		for _, id := range threads {
-			if err := unix.SchedSetaffinity(id, set); err != nil && !errors.Is(err, syscall.ESRCH) {
-				return fmt.Errorf("pinning to CPUs %v: %w", cpus, err)
-			}
+		if err := eachThread(func(id int) error { return unix.SchedSetaffinity(id, set) }); err != nil {
+			return fmt.Errorf("pinning to CPUs %v: %w", cpus, err)
 		}
 	}
 	return nil
 }
 
-// mixedScheduling is that of a process whose threads are scheduled in several ways.
-const mixedScheduling = "mixed"
-
-// scheduling is the policy and priority of this process, by which its children start as well; empty if it is unknown.
+// scheduling returns the policy and priority of this process, which its children inherit, or "" if they are unknown.
 func scheduling() string {
-	threads, err := ownThreads()
-	if err != nil {
+	var all []string
+	if err := eachThread(func(id int) error {
+		attributes, err := unix.SchedGetAttr(id, 0)
+		if err == nil {
+			all = append(all, formatScheduling(attributes))
+		}
+		return err
+	}); err != nil || all == nil {
 		return ""
 	}
-	all := ""
-	for _, id := range threads {
-		now, err := unix.SchedGetAttr(id, 0)
-		switch {
-		case errors.Is(err, syscall.ESRCH): // has ended
-		case err != nil:
-			return ""
-		case all == "":
-			all = formatScheduling(now)
-		case all != formatScheduling(now):
-			return mixedScheduling
-		}
+	if len(slices.Compact(all)) > 1 {
+		return "mixed"
 	}
-	return all
+	return all[0]
 }
 
 func formatScheduling(a *unix.SchedAttr) string {

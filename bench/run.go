@@ -71,7 +71,7 @@ func Run(ctx context.Context, o Options) (*result.Result, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	s := setup{serverOptions: serverOptions{Host: o.Host, remote: o.Remote}, pinned: o.Client == nil, alg: o.SigningAlg}
+	s := setup{Host: o.Host, remote: o.Remote, pinned: o.Client == nil, alg: o.SigningAlg}
 	if o.Cold {
 		s.count = 2 // a node caches the tokens that it signs, so a second node mints them
 	}

@@ -64,7 +64,7 @@ func Restart(ctx context.Context, o RestartOptions) (_ *RestartReport, err error
 	}
 	var servers [2]*servers // full and empty
 	for i := range servers {
-		if servers[i], err = startServers(ctx, serverOptions{Host: Host{Binary: o.Binary}, folder: o.Folder, count: 1}); err != nil {
+		if servers[i], err = startServers(ctx, setup{Host: Host{Binary: o.Binary}, folder: o.Folder, count: 1}); err != nil {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, servers[i].close()) }()

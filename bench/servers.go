@@ -17,6 +17,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/bench/load"
 	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/identity"
 )
 
 const (
@@ -37,19 +38,21 @@ type Remote struct {
 	Ops    []string       // ops listeners, in the order of the client's addresses
 }
 
-// serverOptions select remote nodes, a cluster on disk, or by default one node in memory.
-type serverOptions struct {
+// setup describes a testbed. It selects remote nodes, a cluster on disk, or by default one node in memory.
+type setup struct {
 	Host
 	remote Remote
-	count  int     // nodes with a data folder
-	folder string  // parent of the data folders; "" is the system's temporary folder
-	secure bool    // the nodes serve TLS
-	cpus   [][]int // of the first nodes; the others are not pinned
+	count  int                 // nodes with a data folder
+	folder string              // parent of the data folders; "" is the system's temporary folder
+	secure bool                // the nodes serve TLS
+	cpus   [][]int             // of the first nodes; the others are not pinned
+	pinned bool                // the first node and the ceilings share one core, and everything else uses the others
+	alg    identity.SigningAlg // of the fixture's tokens; "" means EdDSA
 }
 
 // servers are the nodes under load.
 type servers struct {
-	serverOptions
+	setup
 	Remote
 	nodes []load.Node // those present at the start
 	own   []*ownNode  // all that the run ever started
@@ -65,8 +68,8 @@ type ownNode struct {
 }
 
 // startServers starts the nodes, unless they are remote, and returns when the voters are in place.
-func startServers(ctx context.Context, o serverOptions) (*servers, error) {
-	s := &servers{serverOptions: o, Remote: o.remote}
+func startServers(ctx context.Context, o setup) (*servers, error) {
+	s := &servers{setup: o, Remote: o.remote}
 	if s.Client == nil {
 		s.Remote = Remote{} // own nodes bring their own ops listeners and certificate
 		if err := s.startOwn(ctx); err != nil {

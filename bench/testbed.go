@@ -15,15 +15,7 @@ import (
 
 	"github.com/deputy-id/deputy/bench/load"
 	"github.com/deputy-id/deputy/bench/result"
-	"github.com/deputy-id/deputy/identity"
 )
-
-// setup describes a testbed.
-type setup struct {
-	serverOptions
-	pinned bool                // the first node and the ceilings share one core, and everything else uses the others
-	alg    identity.SigningAlg // of the fixture's tokens; "" means EdDSA
-}
 
 // testbed is what every benchmark over HTTP works on.
 type testbed struct {
@@ -52,7 +44,7 @@ func (o setup) run(ctx context.Context, measure func(context.Context, *testbed) 
 		return nil, err
 	}
 	o.Logger.Info("preparing the nodes")
-	if b.servers, err = startServers(ctx, o.serverOptions); err != nil {
+	if b.servers, err = startServers(ctx, o); err != nil {
 		return nil, err
 	}
 	b.fixture = newFixture(b.Client, b.own == nil)

@@ -35,7 +35,7 @@ func TestWritesTakeTurnsWithBareRaft(t *testing.T) {
 
 func TestBareRaftReallyReplicatesWhatItAcknowledges(t *testing.T) {
 	t.Parallel()
-	b := &testbed{servers: &servers{serverOptions: serverOptions{Host: host(t)}, dir: t.TempDir()}}
+	b := &testbed{servers: &servers{setup: setup{Host: host(t)}, dir: t.TempDir()}}
 	members, err := b.startBareRaft(t.Context(), 3, 100)
 	for _, cleanup := range b.cleanups {
 		t.Cleanup(cleanup)

@@ -47,7 +47,7 @@ func Writes(ctx context.Context, o WriteOptions) (*result.Result, error) {
 	if err := cmp.Or(within("--nodes", o.Nodes, 1, MaxOwnNodes), within("--callers", o.Connections, o.Nodes, load.MaxConnections)); err != nil {
 		return nil, err
 	}
-	return setup{serverOptions: serverOptions{Host: o.Host, count: o.Nodes, folder: o.Folder}}.run(ctx, o.measure)
+	return setup{Host: o.Host, count: o.Nodes, folder: o.Folder}.run(ctx, o.measure)
 }
 
 func (o *WriteOptions) measure(ctx context.Context, b *testbed) (*result.Result, error) {

@@ -32,12 +32,12 @@ func BenchmarkExchange(b *testing.B) {
 	}
 }
 
-func BenchmarkParseHead(b *testing.B) {
+func BenchmarkParseResponse(b *testing.B) {
 	text := []byte("HTTP/1.1 200 OK\r\nServer: fasthttp\r\nDate: Fri, 17 Apr 2026 08:00:00 GMT\r\n" +
 		"Content-Type: application/json\r\nContent-Length: 0\r\n\r\n")
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, ok, err := parseHead(text); !ok || err != nil {
+		if _, ok, err := parseResponse(text); !ok || err != nil {
 			b.Fatal(err)
 		}
 	}

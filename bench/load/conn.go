@@ -28,12 +28,6 @@ type Conn struct {
 	buffer   []byte
 }
 
-// Response is valid until the next request on its connection.
-type Response struct {
-	Status     int
-	Head, Body []byte
-}
-
 func (c *Conn) connect(ctx context.Context) (err error) {
 	c.Close()
 	c.Timeout = cmp.Or(c.Timeout, DefaultTimeout)
@@ -68,13 +62,10 @@ func (c *Conn) do(ctx context.Context, request []byte, now time.Time) (Response,
 	if err != nil || r.close {
 		c.Close()
 	}
-	if err != nil {
-		return Response{}, err
-	}
-	return Response{Status: r.status, Head: c.buffer[:r.head], Body: c.buffer[r.head:r.size]}, nil
+	return r, err
 }
 
-func (c *Conn) roundTrip(request []byte) (r response, err error) {
+func (c *Conn) roundTrip(request []byte) (r Response, err error) {
 	// Moving the deadline for every request is expensive, so a timeout may be 2 % late.
 	if c.deadline.Sub(c.used) < c.Timeout {
 		c.deadline = c.used.Add(c.Timeout + c.Timeout/50)
@@ -85,15 +76,13 @@ func (c *Conn) roundTrip(request []byte) (r response, err error) {
 	if _, err := c.socket.Write(request); err != nil {
 		return r, err
 	}
-	for filled := 0; ; { // parseHead bounds the loop
+	for filled := 0; ; { // parseResponse bounds the loop
 		n, readErr := c.socket.Read(c.buffer[filled:])
 		filled += n
-		switch r, parsed, err := parseHead(c.buffer[:filled]); {
-		case err != nil, parsed && filled > r.size:
-			return r, errResponse
-		case parsed && filled == r.size:
-			return r, nil
-		case readErr != nil:
+		if r, complete, err := parseResponse(c.buffer[:filled]); complete || err != nil {
+			return r, err
+		}
+		if readErr != nil {
 			return r, readErr
 		}
 	}

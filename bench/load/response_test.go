@@ -10,30 +10,30 @@ import (
 func TestAnAnswerEndsWhereItsLengthSays(t *testing.T) {
 	text := "HTTP/1.1 200 OK\r\nServer: x\r\nContent-Length: 5\r\n\r\nhello"
 
-	r, ok, err := parseHead([]byte(text))
+	r, ok, err := parseResponse([]byte(text))
 
 	require.NoError(t, err)
 	require.True(t, ok)
-	require.Equal(t, 200, r.status)
-	require.Equal(t, len(text), r.size)
-	require.Equal(t, "hello", text[r.head:r.size])
+	require.Equal(t, 200, r.Status)
+	require.Equal(t, len(text), len(r.Head)+len(r.Body))
+	require.Equal(t, "hello", string(r.Body))
 	require.False(t, r.close)
 }
 
 func TestAnUnfinishedHeadIsWaitedFor(t *testing.T) {
 	text := "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n"
 	for n := range len(text) - 1 {
-		_, ok, err := parseHead([]byte(text[:n]))
+		_, ok, err := parseResponse([]byte(text[:n]))
 		require.NoError(t, err)
 		require.False(t, ok, "after %d bytes", n)
 	}
 }
 
 func TestAServerThatWillCloseIsNoticed(t *testing.T) {
-	r, ok, err := parseHead([]byte("HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"))
+	r, ok, err := parseResponse([]byte("HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"))
 	require.NoError(t, err)
 	require.True(t, ok)
-	require.Equal(t, 503, r.status)
+	require.Equal(t, 503, r.Status)
 	require.True(t, r.close)
 }
 
@@ -51,22 +51,21 @@ func TestWhatIsNotReadableHTTPIsRefused(t *testing.T) {
 		"endless head":        "HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", MaxResponseBytes),
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, _, err := parseHead([]byte(text))
+			_, _, err := parseResponse([]byte(text))
 			require.ErrorIs(t, err, errResponse)
 		})
 	}
 }
 
-func FuzzParseHead(f *testing.F) {
+func FuzzParseResponse(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"))
 	f.Add([]byte("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		r, ok, err := parseHead(text)
+		r, ok, err := parseResponse(text)
 		if ok {
 			require.NoError(t, err)
-			require.LessOrEqual(t, r.head, len(text))
-			require.GreaterOrEqual(t, r.size, r.head)
-			require.LessOrEqual(t, r.size, MaxResponseBytes)
+			require.Equal(t, string(text), string(r.Head)+string(r.Body))
+			require.LessOrEqual(t, len(r.Head)+len(r.Body), MaxResponseBytes)
 		}
 	})
 }
