@@ -44,12 +44,18 @@ SIM_SEED      ?= $(shell date +%s)
 CHAINS ?= 100000
 
 # `make quick` tests these packages, slowest first. It skips the tests that take seconds; `make test` runs them.
-QUICK := ./api/... ./client/ ./fsm/ ./audit/ ./policy/... ./proofs/ ./tokens/ ./revocation/ ./sessions/ ./outbound/ ./identity/ \
-	./node/ ./internal/... ./test/archtest/ ./test/mutants/
-SLOW_TESTS := HundredThousand TestNothingIsSaidToBeUndone TestOnlyWhatStopsIsKept TestEndOfAllSessionsIsKept \
+QUICK := ./api/ ./client/ ./fsm/ ./audit/ ./policy/... ./proofs/ ./tokens/ ./revocation/ ./sessions/ ./outbound/ ./identity/ \
+	./internal/... ./test/archtest/ ./test/mutants/
+SLOW_TESTS := ^Fuzz HundredThousand TestStreamThatIsNone \
+	TestADeletedAgentIsPurged TestReplicasForget TestADamagedSnapshot TestWindowsAreBounded TestDelegationsOfTheDeleted \
+	TestPowerCutIsNever TestTornTailIsCutOff TestALineTellsItsTags \
+	TestNothingIsSaidToBeUndone TestOnlyWhatStopsIsKept TestEndOfAllSessionsIsKept \
 	TestWhatWasStoppedNeverComesBack TestDamagedBackupIsRefused TestListsHaveTheRecentDelegations \
 	TestEveryManipulationIsFound TestKilledProcessLosesNothing TestAnyShellCanCheck TestDeadSinkLosesNothing \
 	TestExplainAgreesWithDecide TestHostileTextsAreAnswered TestBytesAreNoLessThanMemory TestReceiversRecipe
+# It also skips most API tests in files without t.Parallel. Each of them waits about 100 ms per node for fasthttp to shut down.
+SERIAL_TESTS = $(shell grep -L 't\.Parallel' api/*_test.go | grep -vE '/(access|api_timing|exchange)_test' | \
+	xargs sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/^\1$$/p')
 
 # Packages with guarantees that span goroutines or nodes.
 CONCURRENT := ./revocation/... ./proofs/... ./tokens/... ./fsm/... ./cluster/... ./api/... ./node/... ./server/...
@@ -65,8 +71,9 @@ build: ## build ./bin/deputy
 run: build ## start three local nodes with an example; Ctrl-C stops them, and the data stays in ./.deputy
 	@exec ./$(BIN) demo --dir $(DATA)
 
+# Without the parentheses, go test compiles each alternative of -skip again for every subtest.
 quick: ## the fast tests, without the race detector and clusters; under 30 s on two cores once compiled
-	@$(GO) test -short -vet=off -p $(TEST_PACKAGES) -parallel 8 -skip '$(subst $() ,|,$(SLOW_TESTS))' $(QUICK)
+	@$(GO) test -short -vet=off -p $(TEST_PACKAGES) -parallel 8 -skip '($(subst $() ,|,$(SLOW_TESTS) $(SERIAL_TESTS)))' $(QUICK)
 
 # `make lint` runs vet. Single-goroutine tests run fewer cases under the race detector, so the later lines run them in full.
 test: ## all tests with the race detector; three to five minutes on two cores once compiled
