@@ -18,14 +18,11 @@ import (
 
 // notYetChecked lists folders and files whose texts still need a rewrite. Remove entries; never add one.
 var notYetChecked = []string{
-	"CONTRIBUTING.md",
-	"README.md",
 	"api",
 	"audit",
 	"bench",
 	"cluster",
 	"cmd/deputy/benchrun.go",
-	"docs",
 	"fsm",
 	"identity",
 	"node",
