@@ -57,7 +57,7 @@ func TestApprovalsAreBounded(t *testing.T) {
 	require.Equal(t, identity.MaxApprovals, purged.Approvals)
 	require.True(t, purged.More)
 	require.Zero(t, m.fsm.View().Counts().Approvals)
-	require.Zero(t, m.fsm.state.approvalsByBinding.len())
+	require.Zero(t, stateOf(m.fsm).approvalsByBinding.len())
 }
 
 // A backup has no approvals, and a restore leaves none.

@@ -85,7 +85,7 @@ func (f *FSM) Backup(dst io.Writer) (BackupInfo, error) {
 		Format: v.format, ClusterID: settings.ClusterID, Issuer: settings.Issuer, Index: v.index, Time: v.time,
 		Bytes: tee.bytes, SHA256: hex.EncodeToString(tee.sum.Sum(nil)),
 		Agents: counts.Agents, Principals: counts.Principals, Applications: counts.Applications,
-		Delegations: counts.Delegations, ConsentBars: v.bars.Len(), Revocations: counts.Revocations, APITokens: counts.APITokens,
+		Delegations: counts.Delegations, ConsentBars: treesOf(v).bars.Len(), Revocations: counts.Revocations, APITokens: counts.APITokens,
 		Policies: counts.Policies,
 	}, nil
 }

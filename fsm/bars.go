@@ -79,7 +79,7 @@ type Withdrawal struct{ Principal, Agent string }
 // Withdrawals lists what consent was withdrawn and not given again, by principal and agent, strictly after the one given.
 // Principals who were deleted are among them.
 func (v *View) Withdrawals(after Withdrawal, limit int) (list []Withdrawal) {
-	v.bars.Ascend(bar{principal: after.Principal, agent: after.Agent}, func(b bar) bool {
+	treesOf(v).bars.Ascend(bar{principal: after.Principal, agent: after.Agent}, func(b bar) bool {
 		w := Withdrawal{b.principal, b.agent}
 		if b.barred && w != after && v.holds(b) {
 			list = append(list, w)
@@ -96,7 +96,7 @@ func (v *View) holds(b bar) bool {
 		return true
 	}
 	for _, row := range rows {
-		if barred(v.bars, row, b.agent) {
+		if barred(treesOf(v).bars, row, b.agent) {
 			return true
 		}
 	}

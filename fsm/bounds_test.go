@@ -19,7 +19,7 @@ func commandID(n int) (id CommandID) {
 
 func TestWindowsAreBoundedByCommands(t *testing.T) {
 	m := newMachine(t)
-	s := m.fsm.state
+	s := stateOf(m.fsm)
 	for i := range maxReceipts + 10 {
 		s.apply(Command{ID: commandID(i), Time: epoch, Body: Tick{}})
 		s.apply(Command{ID: commandID(i), ClientKey: true, Time: epoch, Body: Tick{}})
@@ -37,7 +37,7 @@ func TestWindowsAreBoundedByCommands(t *testing.T) {
 }
 
 func TestWindowsAreBoundedByTheItemsOfBatches(t *testing.T) {
-	s := newMachine(t).fsm.state
+	s := stateOf(newMachine(t).fsm)
 	batch := Batch{Bodies: make([]Body, MaxBatch)}
 	for i := range batch.Bodies {
 		batch.Bodies[i] = Tick{}
@@ -78,9 +78,9 @@ func TestOneCommandForgetsFewReceiptsAndPurgeTheRest(t *testing.T) {
 			}
 			m.pass(25 * time.Hour)
 			m.do(Tick{})
-			require.Equal(t, 500-expireAtOnce, m.fsm.state.internal.queue.len()+m.fsm.state.clients.queue.len())
+			require.Equal(t, 500-expireAtOnce, stateOf(m.fsm).internal.queue.len()+stateOf(m.fsm).clients.queue.len())
 			require.Equal(t, 500-2*expireAtOnce, must1[*Purged](m, Purge{}).Commands)
-			require.Zero(t, m.fsm.state.internal.bytes+m.fsm.state.clients.bytes)
+			require.Zero(t, stateOf(m.fsm).internal.bytes+stateOf(m.fsm).clients.bytes)
 		})
 	}
 }
@@ -138,7 +138,7 @@ func TestADeletedAgentIsPurgedInSteps(t *testing.T) {
 	v = m.fsm.View()
 	require.Equal(t, 10, v.Counts().Delegations)
 	require.Len(t, v.Delegations(DelegationFilter{Agent: "busy"}, "", 100), 10)
-	require.Empty(t, m.fsm.state.gone)
+	require.Empty(t, stateOf(m.fsm).gone)
 }
 
 func TestADeletedPrincipalIsPurgedWithTheirBars(t *testing.T) {
@@ -151,20 +151,20 @@ func TestADeletedPrincipalIsPurgedWithTheirBars(t *testing.T) {
 		return CreateDelegation{Delegation: testDelegation(uint64(i), "ann@x", agent(i)), EnsurePrincipal: true}
 	})
 	m.bulk(reapAtOnce, func(i int) Body { return WithdrawDelegation{ID: delegationID(uint64(i))} })
-	require.Equal(t, reapAtOnce, m.fsm.state.bars.len())
+	require.Equal(t, reapAtOnce, stateOf(m.fsm).bars.len())
 	must1[*PrincipalChange](m, DeletePrincipal{ID: "ann@x"})
-	require.Equal(t, reapAtOnce, m.fsm.state.bars.len(), "bars wait for the records")
+	require.Equal(t, reapAtOnce, stateOf(m.fsm).bars.len(), "bars wait for the records")
 	must1[*identity.Principal](m, CreatePrincipal{identity.Principal{ID: "ann@x"}})
 	require.False(t, m.fsm.View().ConsentBarred(agent(1), "ann@x"), "a namesake is barred from nothing")
 	m = m.restored()
 	m.do(Purge{})
-	require.Zero(t, m.fsm.state.bars.len())
+	require.Zero(t, stateOf(m.fsm).bars.len())
 	require.Zero(t, m.fsm.View().Counts().Delegations)
 }
 
 func TestTablesOfOperatorsAreBounded(t *testing.T) {
 	m := newMachine(t)
-	s := m.fsm.state
+	s := stateOf(m.fsm)
 	s.apiTokens, s.members, s.keys = MaxAPITokens, MaxMembers, MaxSigningKeys
 	m.refused(identity.CodeLimitReached, apiToken(1, identity.RoleAdmin))
 	m.refused(identity.CodeLimitReached, PublishKey{identity.SigningKey{KID: "k", Public: secret(1)}})

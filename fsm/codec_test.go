@@ -248,11 +248,11 @@ func FuzzDecode(f *testing.F) {
 
 		m := newMachine(t)
 		for _, setup := range samples() {
-			require.NotPanics(t, func() { m.fsm.state.apply(setup) })
+			require.NotPanics(t, func() { stateOf(m.fsm).apply(setup) })
 		}
-		m.fsm.state.apply(c)
-		m.fsm.state.apply(c)
-		m.fsm.publish(m.fsm.state)
+		stateOf(m.fsm).apply(c)
+		stateOf(m.fsm).apply(c)
+		m.fsm.publish()
 		require.Equal(t, m.snapshot(), m.restored().snapshot())
 	})
 }

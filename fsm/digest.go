@@ -62,10 +62,10 @@ type recentSums struct {
 	next int
 }
 
-func (r *recentSums) add(s *state) {
+func (r *recentSums) add(sums tableSums) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ring[r.next] = s.sums()
+	r.ring[r.next] = sums
 	r.next = (r.next + 1) % keptDigests
 }
 

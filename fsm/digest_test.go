@@ -13,7 +13,7 @@ import (
 )
 
 func (m *machine) digest() Digest {
-	sums := m.fsm.state.sums()
+	sums := stateOf(m.fsm).sums()
 	return sums.digest()
 }
 
@@ -112,8 +112,8 @@ func TestRowHashesAreTheSameInEveryVersion(t *testing.T) {
 func BenchmarkDigestShare(b *testing.B) {
 	const rows, batch = 100_000, 512
 	m := laidOut(b, rows)
-	agent, _ := m.fsm.state.agents.work.Min()
-	delegation, _ := m.fsm.state.delegations.byID.work.Min()
+	agent, _ := stateOf(m.fsm).agents.work.Min()
+	delegation, _ := stateOf(m.fsm).delegations.byID.work.Min()
 	session := func(i int) identity.Handle {
 		return identity.Handle(testID(identity.PrefixSession, uint64(i)*0x9e3779b97f4a7c15))
 	}

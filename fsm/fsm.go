@@ -52,7 +52,7 @@ type FSM struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	state   *state // of the goroutine that applies
+	state   any // *state, of the goroutine that applies; see viewTrees
 	view    atomic.Pointer[View]
 	digests recentSums
 
@@ -79,7 +79,7 @@ func New(o Options) *FSM {
 		f.log = f.log.With("node", o.LocalNode)
 	}
 	f.state = newState(o.Revocations)
-	f.view.Store(f.state.view())
+	f.view.Store(stateOf(f).view())
 	f.metrics = newMetrics(o.Registerer, f.View)
 	return f
 }
@@ -104,9 +104,9 @@ func (f *FSM) ApplyBatch(entries []*raft.Log) []any {
 			f.show()
 		}
 		responses[i] = f.applyEntry(entry)
-		if f.state.ticked {
-			f.digests.add(f.state)
-			f.state.ticked = false
+		if stateOf(f).ticked {
+			f.digests.add(stateOf(f).sums())
+			stateOf(f).ticked = false
 		}
 	}
 	f.show()
@@ -115,14 +115,14 @@ func (f *FSM) ApplyBatch(entries []*raft.Log) []any {
 
 // show publishes a View of all that was applied.
 func (f *FSM) show() {
-	f.journal.Reach(f.state.index)
-	f.publish(f.state)
+	f.journal.Reach(stateOf(f).index)
+	f.publish()
 	f.unpublished = 0
 }
 
 func (f *FSM) applyEntry(entry *raft.Log) any {
 	if entry.Type != raft.LogCommand {
-		f.state.index = entry.Index
+		stateOf(f).index = entry.Index
 		return Result{Index: entry.Index}
 	}
 	if isPack(entry.Data) {
@@ -132,16 +132,17 @@ func (f *FSM) applyEntry(entry *raft.Log) any {
 	if err != nil {
 		return f.stop(entry.Index, err)
 	}
-	f.state.index = entry.Index
+	stateOf(f).index = entry.Index
 	result := f.applyCommand(&c)
-	f.note(f.state)
+	f.note()
 	f.unpublished++
 	return shown(result)
 }
 
 // note writes down what the entry has changed in the revocation set, before any View shows the entry: who has read the
 // journal after seeing an index has read all that the log had brought up to there.
-func (f *FSM) note(s *state) {
+func (f *FSM) note() {
+	s := stateOf(f)
 	if len(s.denied) > 0 {
 		f.journal.Commit(s.index, s.denied)
 		s.denied = nil // it is the journal's now
@@ -172,9 +173,10 @@ func (f *FSM) isHalted() bool {
 	}
 }
 
-// publish shows a state to readers, then wakes those who wait for a newer View.
-func (f *FSM) publish(s *state) {
-	f.state = s
-	old := f.view.Swap(s.view())
+// publish shows the state to readers, then wakes those who wait for a newer View.
+func (f *FSM) publish() {
+	old := f.view.Swap(stateOf(f).view())
 	close(old.superseded)
 }
+
+func stateOf(f *FSM) *state { return f.state.(*state) }

@@ -220,7 +220,7 @@ func TestImportsKeepTheBoundsOfWrites(t *testing.T) {
 	require.True(t, m.fsm.View().ConsentBarred("b", "p@x"))
 	require.False(t, m.fsm.View().ConsentBarred("b", "q@x"))
 
-	m.fsm.state.restoring.APITokens = make([]string, MaxAPITokens)
+	stateOf(m.fsm).restoring.APITokens = make([]string, MaxAPITokens)
 	m.refused(identity.CodeLimitReached, importOf(sectionAPITokens, wiredToken(5, secret(5))))
 
 	tiny := make([]any, maxImportRecords+1)

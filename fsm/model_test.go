@@ -269,7 +269,7 @@ func TestDelegationsAgreeWithAPlainBook(t *testing.T) {
 // one by one left out, and each pair in order.
 func requirePairs(t require.TestingT, v *View) {
 	want := map[[2]string][]*record{}
-	v.delegations.Scan(func(r *record) bool {
+	treesOf(v).delegations.Scan(func(r *record) bool {
 		if !r.inactive {
 			key := [2]string{r.principal, r.agent.Value()}
 			want[key] = append(want[key], r)

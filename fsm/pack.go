@@ -144,12 +144,12 @@ func (f *FSM) applyPack(entry *raft.Log) any {
 	if err != nil {
 		return f.stop(entry.Index, err)
 	}
-	f.state.index = entry.Index
+	stateOf(f).index = entry.Index
 	results := make(packed, len(commands))
 	for i := range commands {
 		results[i] = f.applyCommand(&commands[i])
 	}
-	f.note(f.state)
+	f.note()
 	f.unpublished += len(commands)
 	return results
 }
@@ -157,10 +157,10 @@ func (f *FSM) applyPack(entry *raft.Log) any {
 // applyCommand applies one command at the index that the state has come to. The result is to be shown.
 func (f *FSM) applyCommand(c *readable) Result {
 	if c.skipped != nil {
-		f.log.Warn("skipped a command of a newer build", "index", f.state.index, "type", uint16(c.skipped.Type))
-		return Result{Index: f.state.index, Err: identity.Errorf(identity.CodeInvalid, "%v", c.skipped)}
+		f.log.Warn("skipped a command of a newer build", "index", stateOf(f).index, "type", uint16(c.skipped.Type))
+		return Result{Index: stateOf(f).index, Err: identity.Errorf(identity.CodeInvalid, "%v", c.skipped)}
 	}
-	result := f.state.apply(c.Command)
+	result := stateOf(f).apply(c.Command)
 	f.metrics.count(c.Body.Type(), result)
 	return result
 }

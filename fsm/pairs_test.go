@@ -157,7 +157,7 @@ func TestAMintTellsPairsOfOneHashApart(t *testing.T) {
 	must1[*identity.Agent](m, CreateAgent{testAgent("inbox")})
 	must1[*identity.Delegation](m, CreateDelegation{Delegation: testDelegation(1, "ann@x", "inbox"), EnsurePrincipal: true})
 	must1[*identity.Delegation](m, CreateDelegation{Delegation: testDelegation(2, "bob@x", "inbox"), EnsurePrincipal: true})
-	d := m.fsm.state.delegations
+	d := stateOf(m.fsm).delegations
 	agent := unique.Make("inbox")
 	hash := hashPair(hashName(d.seed, "ann@x"), hashName(d.seed, "inbox"))
 	anns := pairIn(d.pairs.root, hash, "ann@x", agent)
@@ -168,14 +168,14 @@ func TestAMintTellsPairsOfOneHashApart(t *testing.T) {
 	// As if the hash of ann's pair were that of bob's, too, and bob's came first.
 	d.putPair(hash, anns, bobs)
 	d.putPair(hash, pair{}, anns)
-	m.fsm.publish(m.fsm.state)
+	m.fsm.publish(stateOf(m.fsm))
 	lent, err := m.fsm.View().ActiveDelegation("inbox", "ann@x", "", epoch)
 	require.Nil(t, err)
 	require.Equal(t, "ann@x", lent.Delegation.Principal)
 	require.Equal(t, anns.lead.key(), lent.Delegation.ID)
 
 	d.putPair(hash, anns, pair{})
-	m.fsm.publish(m.fsm.state)
+	m.fsm.publish(stateOf(m.fsm))
 	_, err = m.fsm.View().ActiveDelegation("inbox", "ann@x", "", epoch)
 	require.Equal(t, identity.CodeDelegationMissing, err.Code, "bob's is not hers")
 }

@@ -68,7 +68,7 @@ func (v *View) mayActFor(row *principalRow, agent string) *identity.Error {
 		case other == row:
 		case other.Status != identity.StatusActive:
 			return principalStopped(other)
-		case barred(v.bars, other, agent):
+		case barred(treesOf(v).bars, other, agent):
 			return consentWithdrawn(identity.CodeDelegationWithdrawn, other.ID, agent)
 		}
 	}

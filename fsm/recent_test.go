@@ -48,7 +48,7 @@ func TestListsHaveTheRecentDelegationsInTheirOrder(t *testing.T) {
 			v := m.fsm.View()
 			views, want = append(views, v), append(want, spellings(v.Delegations(DelegationFilter{}, "", 1<<20)))
 		}
-		require.LessOrEqual(t, len(m.fsm.state.delegations.recent.records), maxRecent)
+		require.LessOrEqual(t, len(stateOf(m.fsm).delegations.recent.records), maxRecent)
 		for i, v := range views {
 			all := v.Delegations(DelegationFilter{}, "", 1<<20)
 			require.Equal(t, want[i], spellings(all))
@@ -101,25 +101,25 @@ func TestRecentDelegationsArePurgedAndReaped(t *testing.T) {
 	left := m.fsm.View().Delegations(DelegationFilter{Principal: "p@x"}, "", 100)
 	require.Len(t, left, 5)
 	require.False(t, slices.ContainsFunc(left, func(d *identity.Delegation) bool { return strings.HasPrefix(d.Agent, "a") }))
-	require.Equal(t, 5, m.fsm.state.delegations.byID.len(), "the deletion removed them")
+	require.Equal(t, 5, stateOf(m.fsm).delegations.byID.len(), "the deletion removed them")
 
 	d := testDelegation(11, "p@x", "b")
 	d.Expires = m.now.Add(time.Hour)
 	m.do(CreateDelegation{Delegation: d})
 	m.pass(time.Hour + keepExpired + time.Second)
 	require.Equal(t, 6, m.do(Purge{}).Value.(*Purged).Delegations)
-	require.Zero(t, m.fsm.state.delegations.byID.len())
-	for _, o := range []order{m.fsm.state.delegations.byAgent, m.fsm.state.delegations.byPrincipal, m.fsm.state.delegations.byExpiry} {
+	require.Zero(t, stateOf(m.fsm).delegations.byID.len())
+	for _, o := range []order{stateOf(m.fsm).delegations.byAgent, stateOf(m.fsm).delegations.byPrincipal, stateOf(m.fsm).delegations.byExpiry} {
 		require.Zero(t, o.len())
 	}
-	require.Zero(t, m.fsm.state.delegations.recent.records)
+	require.Zero(t, stateOf(m.fsm).delegations.recent.records)
 }
 
 // TestNamesWhoseHashesBeginAlikeAreListedApart lays the records of two principals among each other, as those of one.
 func TestNamesWhoseHashesBeginAlikeAreListedApart(t *testing.T) {
 	m := newMachine(t)
 	m.do(CreateAgent{testAgent("a")})
-	s := m.fsm.state
+	s := stateOf(m.fsm)
 	one, other, seen := "", "", map[uint64]string{}
 	for i := 0; other == "" && i < 1<<18; i++ {
 		one = fmt.Sprintf("p-%d@x", i)
@@ -161,7 +161,7 @@ func TestAWithdrawalFilesNothingYounger(t *testing.T) {
 		m.do(CreateDelegation{Delegation: d, EnsurePrincipal: true})
 		return d.ID
 	}
-	s := m.fsm.state
+	s := stateOf(m.fsm)
 	older := lend(1, m.now)
 	s.delegations.fileAll()
 	m.now = m.now.Add(time.Second)

@@ -42,7 +42,8 @@ func (f *FSM) Restore(source io.ReadCloser) error {
 	}
 	s := l.finish()
 	f.journal.Reset(s.index)
-	f.publish(s)
+	f.state = s
+	f.publish()
 	f.metrics.snapshots.WithLabelValues("restore").Observe(time.Since(start).Seconds())
 	f.log.Info("restored a snapshot", "index", s.index, "agents", s.agents.len(), "delegations", s.delegations.byID.len(),
 		"revocations", s.revocations.len(), "took", time.Since(start))

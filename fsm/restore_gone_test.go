@@ -31,7 +31,7 @@ func TestDelegationsOfTheDeletedAreRestoredBesideAllOthers(t *testing.T) {
 		d := testDelegation(uint64(i+1), fmt.Sprintf("user-%d@x", i*31%principals), fmt.Sprintf("agent-%d", i*17%agents))
 		m.do(CreateDelegation{Delegation: d, EnsurePrincipal: true})
 	}
-	s := m.fsm.state
+	s := stateOf(m.fsm)
 	s.agents.delete("agent-3")
 	for i := range principals / 2 {
 		s.principals.delete(fmt.Sprintf("user-%d@x", 2*i))

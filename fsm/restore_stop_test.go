@@ -328,7 +328,7 @@ func TestNoStopIsAnsweredFromAClientsKey(t *testing.T) {
 		must1[*identity.Member](m, AdmitMember{Member: identity.Member{ID: "n1", Key: []byte("1")}})
 		m.propose(Command{ID: CommandID{1}, ClientKey: true, Body: b})
 		require.False(t, m.propose(Command{ID: CommandID{1}, ClientKey: true, Body: b}).Replayed, b.Type())
-		require.Empty(t, m.fsm.state.clients.byID)
+		require.Empty(t, stateOf(m.fsm).clients.byID)
 	}
 	m := newMachine(t)
 	undrain := Command{ID: CommandID{1}, ClientKey: true, Body: DrainMember{ID: "n1"}}

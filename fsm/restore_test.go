@@ -101,7 +101,7 @@ func TestARestoredTableIsInTheOrdersOfTheOneItWasTakenOf(t *testing.T) {
 			}
 		}
 		// What a deletion leaves for later purges is in the table with names that no agent and no principal has.
-		s := m.fsm.state
+		s := stateOf(m.fsm)
 		if rapid.Bool().Draw(t, "gone") {
 			s.agents.delete("agent-0")
 			s.principals.delete("user-0@x")
@@ -115,7 +115,7 @@ func TestARestoredTableIsInTheOrdersOfTheOneItWasTakenOf(t *testing.T) {
 		require.NoError(t, taken.Persist(&b))
 		require.NoError(t, other.Restore(io.NopCloser(bytes.NewReader(b.Bytes()))))
 
-		want, got := m.fsm.state.delegations, other.state.delegations
+		want, got := stateOf(m.fsm).delegations, other.state.delegations
 		want.fileAll()
 		require.Equal(t, want.byID.work.Items(), got.byID.work.Items())
 		require.Equal(t, want.byExpiry.work.Items(), got.byExpiry.work.Items())

@@ -36,7 +36,7 @@ func (w *window) remembered() (ids []CommandID, bytes int) {
 func TestWindowsAreBoundedByBytes(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
-	s := m.fsm.state
+	s := stateOf(m.fsm)
 	a := heavyAgent("patched")
 	must1[*identity.Agent](m, CreateAgent{a})
 	const n = 4000 // 130 MB of answers
@@ -56,7 +56,7 @@ func TestWindowsAreBoundedByBytes(t *testing.T) {
 
 func TestTheLatestCommandIsRememberedHoweverLargeItsAnswer(t *testing.T) {
 	m := newMachine(t)
-	s := m.fsm.state
+	s := stateOf(m.fsm)
 	a := heavyAgent("patched")
 	a.Description = strings.Repeat("x", 64<<10)
 	must1[*identity.Agent](m, CreateAgent{a})
@@ -91,18 +91,18 @@ func TestReplicasForgetTheSameReceipts(t *testing.T) {
 			}
 			// The clock moves, so that the internal window is bounded by its age and the other by its bytes.
 			now := epoch + identity.Instant(i*10_000)
-			m.fsm.state.apply(Command{ID: commandID(i), ClientKey: true, Time: now, Body: batch})
-			m.fsm.state.apply(Command{ID: commandID(i), Time: now, Body: UpdateAgent{Agent: heavy}})
+			stateOf(m.fsm).apply(Command{ID: commandID(i), ClientKey: true, Time: now, Body: batch})
+			stateOf(m.fsm).apply(Command{ID: commandID(i), Time: now, Body: UpdateAgent{Agent: heavy}})
 		}
-		m.fsm.publish(m.fsm.state)
+		m.fsm.publish(stateOf(m.fsm))
 	}
 	play(one, 0, 30)
-	require.Greater(t, one.fsm.state.clients.bytes, maxReceiptBytes/5)
+	require.Greater(t, stateOf(one.fsm).clients.bytes, maxReceiptBytes/5)
 	two := one.restored()
 	play(one, 30, 120)
 	play(two, 30, 120)
 
-	windows := func(m *machine) []*window { return []*window{m.fsm.state.internal, m.fsm.state.clients} }
+	windows := func(m *machine) []*window { return []*window{stateOf(m.fsm).internal, stateOf(m.fsm).clients} }
 	for i, w := range windows(one) {
 		ids, bytes := w.remembered()
 		require.Equal(t, w.bytes, bytes)

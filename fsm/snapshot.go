@@ -119,8 +119,8 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	return &snapshot{
 		view:     f.View(),
-		internal: f.state.internal.queue.freeze(), nextInternal: f.state.internal.next,
-		clients: f.state.clients.queue.freeze(), nextClient: f.state.clients.next,
+		internal: stateOf(f).internal.queue.freeze(), nextInternal: stateOf(f).internal.next,
+		clients: stateOf(f).clients.queue.freeze(), nextClient: stateOf(f).clients.next,
 		observe: func(d time.Duration) { f.metrics.snapshots.WithLabelValues("persist").Observe(d.Seconds()) },
 	}, nil
 }
@@ -169,31 +169,31 @@ func (s *snapshot) write(dst io.Writer) error {
 	writeReceipts(w, sectionClientReceipts, s.clients)
 	writeTable[identity.TrustedIssuer](w, sectionTrustedIssuers, v.small, tableIssuers)
 	v.writePolicies(w)
-	writeTree(w, sectionApprovals, v.approvals, func(n named[*identity.Approval]) any { return n.value })
+	writeTree(w, sectionApprovals, treesOf(v).approvals, func(n named[*identity.Approval]) any { return n.value })
 	return w.end()
 }
 
 // writeModel writes what people have made and what was stopped: the sections that a backup has, too.
 func (v *View) writeModel(w *frameWriter) {
-	writeTree(w, sectionAgents, v.agents, func(n named[*agentRow]) any {
+	writeTree(w, sectionAgents, treesOf(v).agents, func(n named[*agentRow]) any {
 		return &wireAgent{&n.value.Agent, n.value.born}
 	})
-	writeTree(w, sectionPrincipals, v.principals, func(n named[*principalRow]) any {
+	writeTree(w, sectionPrincipals, treesOf(v).principals, func(n named[*principalRow]) any {
 		return &wirePrincipal{&n.value.Principal, n.value.born, n.value.killed, n.value.killedAt, n.value.recalls}
 	})
-	writeTree(w, sectionApplications, v.applications, func(n named[*identity.Application]) any { return n.value })
-	writeDelegations(w, v.delegations)
-	writeTree(w, sectionBars, v.bars, func(b bar) any {
+	writeTree(w, sectionApplications, treesOf(v).applications, func(n named[*identity.Application]) any { return n.value })
+	writeDelegations(w, treesOf(v).delegations)
+	writeTree(w, sectionBars, treesOf(v).bars, func(b bar) any {
 		return &wireBar{b.principal, b.agent, b.made, b.barred}
 	})
 	w.section(sectionRevocations)
-	v.revocations.scan(func(r *identity.Revocation) bool {
+	treesOf(v).revocations.scan(func(r *identity.Revocation) bool {
 		return w.written(appendRevocation(w.frame, r))
 	})
 }
 
 func (v *View) writePolicies(w *frameWriter) {
-	writeTree(w, sectionPolicies, v.policies, func(n named[*identity.Policy]) any { return n.value })
+	writeTree(w, sectionPolicies, treesOf(v).policies, func(n named[*identity.Policy]) any { return n.value })
 }
 
 func writeDelegations(w *frameWriter, t *btree.BTreeG[*record]) {

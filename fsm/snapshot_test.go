@@ -56,8 +56,8 @@ func TestSnapshotBringsBackEverything(t *testing.T) {
 	require.Equal(t, m.snapshot(), other.snapshot(), "a restored state writes the same bytes")
 	before, after := m.fsm.View(), other.fsm.View()
 	require.Equal(t, before.Counts(), after.Counts())
-	require.Equal(t, m.fsm.state.internal.bytes, other.fsm.state.internal.bytes)
-	require.Equal(t, m.fsm.state.clients.bytes, other.fsm.state.clients.bytes)
+	require.Equal(t, stateOf(m.fsm).internal.bytes, stateOf(other.fsm).internal.bytes)
+	require.Equal(t, stateOf(m.fsm).clients.bytes, stateOf(other.fsm).clients.bytes)
 	require.Equal(t, before.Index(), after.Index())
 	require.Equal(t, before.Settings(), after.Settings())
 	require.Len(t, after.AllPolicies(), 2)
@@ -279,7 +279,7 @@ func TestAFailedPersistIsCancelled(t *testing.T) {
 
 func TestAReceiptOfAnUnknownTypeIsNotWritten(t *testing.T) {
 	m := newMachine(t)
-	m.fsm.state.internal.add(&receipt{result: Result{Value: 42}})
+	stateOf(m.fsm).internal.add(&receipt{result: Result{Value: 42}})
 	s, err := m.fsm.Snapshot()
 	require.NoError(t, err)
 	require.ErrorContains(t, s.Persist(new(memorySink)), "BUG")

@@ -161,22 +161,25 @@ func (s *state) view() *View {
 		s.smallWrite, s.smallRead = nil, s.small.Txn(false)
 	}
 	return &View{
+		trees: &viewTrees{
+			agents: s.agents.freeze(), principals: s.principals.freeze(), applications: s.applications.freeze(),
+			audiences: s.audiences.freeze(), resources: s.resources.freeze(), scopes: s.scopes.freeze(),
+			owners: s.owners.freeze(), delegations: s.delegations.byID.freeze(), delegationsByAgent: s.delegations.byAgent.freeze(),
+			delegationsByPrincipal: s.delegations.byPrincipal.freeze(), bars: s.bars.freeze(), revocations: s.revocations.freeze(),
+			policies: s.policies.freeze(), approvals: s.approvals.freeze(), approvalsByBinding: s.approvalsByBinding.freeze(),
+		},
 		index: s.index, format: s.format, time: s.time, seed: s.seed, settings: s.settings, keysRevision: s.keysRevision, horizon: s.horizon,
-		agents: s.agents.freeze(), agentsByName: s.agents.freezeNames(),
-		principals: s.principals.freeze(), principalsByID: s.principals.freezeNames(), applications: s.applications.freeze(),
-		audiences: s.audiences.freeze(), resources: s.resources.freeze(), scopes: s.scopes.freeze(), owners: s.owners.freeze(),
-		delegations: s.delegations.byID.freeze(), delegationsByAgent: s.delegations.byAgent.freeze(),
-		delegationsByPrincipal: s.delegations.byPrincipal.freeze(),
-		pairs:                  s.delegations.pairs.freeze(), recentByAgent: s.delegations.recent.of(lateByAgent),
+		agentsByName:   s.agents.freezeNames(),
+		principalsByID: s.principals.freezeNames(),
+		pairs:          s.delegations.pairs.freeze(), recentByAgent: s.delegations.recent.of(lateByAgent),
 		recentByPrincipal: s.delegations.recent.of(lateByPrincipal),
-		bars:              s.bars.freeze(), revocations: s.revocations.freeze(),
-		small: s.smallRead, secrets: s.secrets.freeze(), apiTokenCount: s.apiTokens, memberCount: s.present,
+		small:             s.smallRead, secrets: s.secrets.freeze(), apiTokenCount: s.apiTokens, memberCount: s.present,
 		generation: s.generation, gone: s.gone, lenders: s.lenders,
 		closed: s.closed, restoring: s.restoring, longerLease: s.longerLease, longerOffline: s.longerOffline,
 		forgotten: s.forgotten, lineage: s.lineage,
-		policies: s.policies.freeze(), policiesRevision: s.policiesRevision,
-		approvals: s.approvals.freeze(), approvalsByBinding: s.approvalsByBinding.freeze(), approvalsRevision: s.approvalsRevision,
-		superseded: make(chan struct{}),
+		policiesRevision:  s.policiesRevision,
+		approvalsRevision: s.approvalsRevision,
+		superseded:        make(chan struct{}),
 	}
 }
 

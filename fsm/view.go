@@ -32,28 +32,13 @@ type View struct {
 	policiesRevision  uint64
 	approvalsRevision uint64
 
-	agents         *btree.BTreeG[named[*agentRow]]
+	trees          any // *viewTrees
 	agentsByName   face[*agentRow]
-	principals     *btree.BTreeG[named[*principalRow]]
 	principalsByID face[*principalRow]
-	applications   *btree.BTreeG[named[*identity.Application]]
-	audiences      *btree.BTreeG[named[*identity.Application]]
-	resources      *btree.BTreeG[named[*identity.Application]]
-	scopes         *btree.BTreeG[named[*identity.Application]]
-	owners         *btree.BTreeG[named[Owner]]
-	policies       *btree.BTreeG[named[*identity.Policy]]
 
-	approvals          *btree.BTreeG[named[*identity.Approval]]
-	approvalsByBinding *btree.BTreeG[named[*identity.Approval]]
-
-	delegations                *btree.BTreeG[*record]
-	delegationsByAgent         *btree.BTreeG[placed]
-	delegationsByPrincipal     *btree.BTreeG[placed]
 	pairs                      *indexNode[pair]
 	recentByAgent              []*record // that the order by agent lacks
 	recentByPrincipal          []*record
-	bars                       *btree.BTreeG[bar]
-	revocations                frozenRevocations
 	small                      *memdb.Txn
 	secrets                    secrets // of the API tokens in small
 	apiTokenCount, memberCount int
@@ -69,6 +54,29 @@ type View struct {
 	lenders    lenders
 	superseded chan struct{} // closed when the next View is published
 }
+
+// viewTrees are the B-trees of a View. View and FSM hold their trees as any, and none of their methods names a tree in its
+// signature or inlines one. The compiler would otherwise generate all B-tree code again in every package that uses a View,
+// which takes seconds for each.
+type viewTrees struct {
+	agents                 *btree.BTreeG[named[*agentRow]]
+	principals             *btree.BTreeG[named[*principalRow]]
+	applications           *btree.BTreeG[named[*identity.Application]]
+	audiences              *btree.BTreeG[named[*identity.Application]]
+	resources              *btree.BTreeG[named[*identity.Application]]
+	scopes                 *btree.BTreeG[named[*identity.Application]]
+	owners                 *btree.BTreeG[named[Owner]]
+	policies               *btree.BTreeG[named[*identity.Policy]]
+	approvals              *btree.BTreeG[named[*identity.Approval]]
+	approvalsByBinding     *btree.BTreeG[named[*identity.Approval]]
+	delegations            *btree.BTreeG[*record]
+	delegationsByAgent     *btree.BTreeG[placed]
+	delegationsByPrincipal *btree.BTreeG[placed]
+	bars                   *btree.BTreeG[bar]
+	revocations            frozenRevocations
+}
+
+func treesOf(v *View) *viewTrees { return v.trees.(*viewTrees) }
 
 // View returns the latest View, never nil. A request takes one and reads everything from it.
 func (f *FSM) View() *View { return f.view.Load() }
@@ -173,7 +181,7 @@ func (v *View) Agent(name string) (*identity.Agent, bool) {
 
 // Agents lists agents by name, strictly after the one given.
 func (v *View) Agents(after string, limit int) []*identity.Agent {
-	return page(v.agents, after, limit, func(r *agentRow) *identity.Agent { return &r.Agent })
+	return page(treesOf(v).agents, after, limit, func(r *agentRow) *identity.Agent { return &r.Agent })
 }
 
 // Principal returns a principal by id, in any spelling. Where older versions have stored several spellings, the exact one
@@ -190,45 +198,53 @@ func (v *View) Principal(id string) (*identity.Principal, bool) {
 
 // Principals lists principals by id, strictly after the one given.
 func (v *View) Principals(after string, limit int) []*identity.Principal {
-	return page(v.principals, after, limit, func(r *principalRow) *identity.Principal { return &r.Principal })
+	return page(treesOf(v).principals, after, limit, func(r *principalRow) *identity.Principal { return &r.Principal })
 }
 
 // Application returns an application by name.
+//
+//go:noinline
 func (v *View) Application(name string) (*identity.Application, bool) {
-	return find(v.applications, name)
+	return find(treesOf(v).applications, name)
 }
 
 // Applications lists applications by name, strictly after the one given.
 func (v *View) Applications(after string, limit int) []*identity.Application {
-	return page(v.applications, after, limit, func(a *identity.Application) *identity.Application { return a })
+	return page(treesOf(v).applications, after, limit, func(a *identity.Application) *identity.Application { return a })
 }
 
 // ApplicationByAudience returns the application with that audience URI, in any spelling.
 func (v *View) ApplicationByAudience(uri string) (*identity.Application, bool) {
-	if a, ok := find(v.audiences, uri); ok {
+	if a, ok := find(treesOf(v).audiences, uri); ok {
 		return a, true
 	}
-	return find(v.resources, identity.ResourceKey(uri))
+	return find(treesOf(v).resources, identity.ResourceKey(uri))
 }
 
 // ApplicationOwning returns the application that a scope belongs to.
+//
+//go:noinline
 func (v *View) ApplicationOwning(scope string) (*identity.Application, bool) {
-	return find(v.scopes, scope)
+	return find(treesOf(v).scopes, scope)
 }
 
 // CredentialOwner returns the agent or application that a credential is filed under.
-func (v *View) CredentialOwner(id string) (Owner, bool) { return find(v.owners, id) }
+//
+//go:noinline
+func (v *View) CredentialOwner(id string) (Owner, bool) { return find(treesOf(v).owners, id) }
 
 // Revocation returns what is known of a revoked handle. The set of revocation.Set decides whether a token is
 // dead; this is for people who ask why.
+//
+//go:noinline
 func (v *View) Revocation(handle identity.Handle) (*identity.Revocation, bool) {
-	return v.revocations.get(handle)
+	return treesOf(v).revocations.get(handle)
 }
 
 // Revocations lists revocations by handle, strictly after the one given.
 func (v *View) Revocations(after identity.Handle, limit int) []*identity.Revocation {
 	var out []*identity.Revocation
-	v.revocations.ascend(after, func(r *identity.Revocation) bool {
+	treesOf(v).revocations.ascend(after, func(r *identity.Revocation) bool {
 		if len(out) < limit && r.Handle != after {
 			out = append(out, r)
 		}
@@ -331,11 +347,13 @@ func (v *View) SigningKeys() []identity.SigningKey {
 }
 
 // Policy returns a policy by id.
-func (v *View) Policy(id string) (*identity.Policy, bool) { return find(v.policies, id) }
+//
+//go:noinline
+func (v *View) Policy(id string) (*identity.Policy, bool) { return find(treesOf(v).policies, id) }
 
 // Policies lists policies by id, strictly after the one given.
 func (v *View) Policies(after string, limit int) []*identity.Policy {
-	return page(v.policies, after, limit, func(p *identity.Policy) *identity.Policy { return p })
+	return page(treesOf(v).policies, after, limit, func(p *identity.Policy) *identity.Policy { return p })
 }
 
 // AllPolicies lists every policy by id.
@@ -357,9 +375,9 @@ type Counts struct {
 // Counts is O(1).
 func (v *View) Counts() Counts {
 	return Counts{
-		Agents: v.agents.Len(), Principals: v.principals.Len(), Applications: v.applications.Len(),
-		Delegations: v.delegations.Len(), Revocations: v.revocations.count,
-		APITokens: v.apiTokenCount, Members: v.memberCount, Policies: v.policies.Len(),
-		Approvals: v.approvals.Len(),
+		Agents: treesOf(v).agents.Len(), Principals: treesOf(v).principals.Len(), Applications: treesOf(v).applications.Len(),
+		Delegations: treesOf(v).delegations.Len(), Revocations: treesOf(v).revocations.count,
+		APITokens: v.apiTokenCount, Members: v.memberCount, Policies: treesOf(v).policies.Len(),
+		Approvals: treesOf(v).approvals.Len(),
 	}
 }

@@ -31,7 +31,9 @@ func approvalFor(t *btree.BTreeG[named[*identity.Approval]], agent, binding stri
 }
 
 // Approval returns an approval by id.
-func (v *View) Approval(id string) (*identity.Approval, bool) { return find(v.approvals, id) }
+//
+//go:noinline
+func (v *View) Approval(id string) (*identity.Approval, bool) { return find(treesOf(v).approvals, id) }
 
 // ApprovalFor returns the approval that answers a caller that asks for this at now: pending, approved or denied, and neither
 // expired nor used up. One from before the agent was stopped is none.
@@ -40,13 +42,13 @@ func (v *View) ApprovalFor(agent, binding string, now identity.Instant) (*identi
 	if !ok {
 		return nil, false
 	}
-	return approvalFor(v.approvalsByBinding, agent, binding, row.Generation, now)
+	return approvalFor(treesOf(v).approvalsByBinding, agent, binding, row.Generation, now)
 }
 
 // PendingApprovals counts the agent's approvals that were asked for by the caller first, and that nobody has decided yet
 // at now.
 func (v *View) PendingApprovals(agent, by string, now identity.Instant) (n int) {
-	ascendApprovals(v.approvalsByBinding, agent+"\x00", func(a *identity.Approval) bool {
+	ascendApprovals(treesOf(v).approvalsByBinding, agent+"\x00", func(a *identity.Approval) bool {
 		if a.Status == identity.ApprovalPending && now < a.Expires && len(a.AskedBy) > 0 && a.AskedBy[0] == by {
 			n++
 		}
@@ -58,7 +60,7 @@ func (v *View) PendingApprovals(agent, by string, now identity.Instant) (n int) 
 // Approvals lists those that are wanted by id, and so by age, strictly after the one given.
 func (v *View) Approvals(after string, limit int, wanted func(*identity.Approval) bool) []*identity.Approval {
 	var out []*identity.Approval
-	v.approvals.Ascend(named[*identity.Approval]{key: after}, func(n named[*identity.Approval]) bool {
+	treesOf(v).approvals.Ascend(named[*identity.Approval]{key: after}, func(n named[*identity.Approval]) bool {
 		if len(out) >= limit {
 			return false
 		}

@@ -34,7 +34,7 @@ func (v *View) Delegation(id string) (*identity.Delegation, bool) {
 	if err != nil {
 		return nil, false
 	}
-	r, ok := v.delegations.Get(&record{id: uuid})
+	r, ok := treesOf(v).delegations.Get(&record{id: uuid})
 	if !ok {
 		return nil, false
 	}
@@ -102,11 +102,11 @@ func (v *View) walk(f DelegationFilter, after string, visit func(*record, *princ
 	}
 	switch {
 	case f.Principal != "":
-		ascend(v.delegationsByPrincipal, v.recentByPrincipal, v.atID(f.Principal, pivot), func(r *record) bool { return identity.SamePerson(r.principal, f.Principal) }, look)
+		ascend(treesOf(v).delegationsByPrincipal, v.recentByPrincipal, v.atID(f.Principal, pivot), func(r *record) bool { return identity.SamePerson(r.principal, f.Principal) }, look)
 	case f.Agent != "":
-		ascend(v.delegationsByAgent, v.recentByAgent, v.atID(f.Agent, pivot), func(r *record) bool { return r.agent == agent }, look)
+		ascend(treesOf(v).delegationsByAgent, v.recentByAgent, v.atID(f.Agent, pivot), func(r *record) bool { return r.agent == agent }, look)
 	default:
-		v.delegations.Ascend(pivot, look)
+		treesOf(v).delegations.Ascend(pivot, look)
 	}
 }
 
@@ -249,7 +249,7 @@ func (v *View) searchPair(issuer string, a *agentRow, p *principalRow, between p
 		outside := scopes.FirstOutside(identity.Scopes(narrow.scopes.Value()))
 		return nil, identity.Errorf(identity.CodeDelegationMissing, "no active delegation from %s to agent %s covers all scopes asked for, such as %s", principal, agent, outside).
 			WithHint("ask for fewer scopes, or have the user grant them")
-	case barred(v.bars, p, agent):
+	case barred(treesOf(v).bars, p, agent):
 		return nil, consentWithdrawn(identity.CodeDelegationWithdrawn, principal, agent)
 	case expired != nil:
 		return nil, identity.Errorf(identity.CodeDelegationExpired, "the last delegation from %s to agent %s ended at %s", principal, agent, expired.expires).
@@ -268,7 +268,7 @@ func missing(agent, principal string) *identity.Error {
 // admin has granted it again.
 func (v *View) ConsentBarred(agent, principal string) bool {
 	for _, p := range peopleIn(v.principalsByID, principal) {
-		if barred(v.bars, p, agent) {
+		if barred(treesOf(v).bars, p, agent) {
 			return true
 		}
 	}

@@ -57,7 +57,7 @@ func (v *View) MadeBy(token *identity.APIToken, inTurn bool, caller string, now 
 			made.JoinTokens.add(t.ID)
 		}
 	}
-	for _, a := range unusedApprovals(v.approvals, is, now) {
+	for _, a := range unusedApprovals(treesOf(v).approvals, is, now) {
 		made.Approvals.add(a.ID)
 	}
 	for _, i := range v.TrustedIssuers("", maxRows) {
@@ -92,13 +92,13 @@ func (v *View) findCredentials(is func(string) bool, into *MadeList) {
 		into.AtLeast = looked >= maxLookedFor
 		return !into.AtLeast
 	}
-	v.applications.Scan(func(n named[*identity.Application]) bool { return look(n.value.Credentials) })
-	v.agents.Scan(func(n named[*agentRow]) bool { return look(n.value.Credentials) })
+	treesOf(v).applications.Scan(func(n named[*identity.Application]) bool { return look(n.value.Credentials) })
+	treesOf(v).agents.Scan(func(n named[*agentRow]) bool { return look(n.value.Credentials) })
 }
 
 func (v *View) findLent(is func(string) bool, now identity.Instant, into *MadeList) {
 	looked := 0
-	v.delegations.Scan(func(r *record) bool {
+	treesOf(v).delegations.Scan(func(r *record) bool {
 		if looked++; looked > maxLookedFor {
 			into.AtLeast = true
 			return false
