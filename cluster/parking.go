@@ -27,14 +27,18 @@ type Parking struct {
 	began time.Time
 
 	mu       sync.Mutex
-	last     uint64                   // the last index that raft has begun to store
-	informed map[raft.ServerID]uint64 // the term in which a follower acknowledged that last is committed
-	grown    chan struct{}            // closed when the log grows; nil until a request waits
+	last     uint64                          // the last index that raft has begun to store
+	informed map[raft.ServerID]uint64        // the term in which a follower acknowledged that last is committed
+	beaten   map[raft.ServerID]time.Duration // when the last heartbeat left, since began
+	grown    chan struct{}                   // closed when the log grows; nil until a request waits
 }
 
 // NewParking returns the parking of one node. Leads reports whether the node is the leader. Closing done ends all waits.
 func NewParking(leaderLease time.Duration, leads func() bool, done <-chan struct{}) *Parking {
-	return &Parking{leads: leads, done: done, beat: leaderLease / 3, began: time.Now(), informed: make(map[raft.ServerID]uint64)}
+	return &Parking{
+		leads: leads, done: done, beat: leaderLease / 3, began: time.Now(),
+		informed: make(map[raft.ServerID]uint64), beaten: make(map[raft.ServerID]time.Duration),
+	}
 }
 
 // Watch returns the log that raft must write to.
@@ -43,9 +47,11 @@ func (p *Parking) Watch(log raft.LogStore) raft.LogStore { return parkingLog{log
 // Append calls send, which delivers the request and fills in the response. It waits first if the request has no news.
 func (p *Parking) Append(to raft.ServerID, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse, send func() error) error {
 	index := request.PrevLogEntry // 0 in a heartbeat
-	if index == 0 && len(request.Entries) == 0 && p.isInformed(to, request.Term) {
-		if err := p.wait(p.beat-time.Since(p.began)%p.beat, nil); err != nil {
-			return err
+	if index == 0 && len(request.Entries) == 0 {
+		if pause := p.untilBeat(to, request.Term); pause > 0 {
+			if err := p.wait(pause, nil); err != nil {
+				return err
+			}
 		}
 	}
 	if index == 0 || len(request.Entries) > 0 || request.LeaderCommitIndex != index {
@@ -79,10 +85,17 @@ func (p *Parking) wait(limit time.Duration, grown <-chan struct{}) error {
 	return nil
 }
 
-func (p *Parking) isInformed(to raft.ServerID, term uint64) bool {
+// untilBeat returns how long a heartbeat waits: until the first beat after the previous heartbeat. One that is late already,
+// as on a busy machine, leaves at once.
+func (p *Parking) untilBeat(to raft.ServerID, term uint64) (pause time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.informed[to] == term
+	now := time.Since(p.began)
+	if p.informed[to] == term {
+		pause = max(0, p.beaten[to].Truncate(p.beat)+p.beat-now)
+	}
+	p.beaten[to] = now + pause
+	return pause
 }
 
 // park returns the channel to wait for, or nil if the follower has something to learn.

@@ -48,6 +48,8 @@ func TestParking(t *testing.T) {
 		"heartbeats to an idle follower keep a beat": func(t *testing.T, l *idleLeader) {
 			<-time.After(70 * time.Millisecond)
 			require.Equal(t, 30*time.Millisecond, l.delay("n2", emptyAppend(2, 0, 0)))
+			<-time.After(110 * time.Millisecond)
+			require.Zero(t, l.delay("n2", emptyAppend(2, 0, 0)), "a late one does not wait for the next beat")
 		},
 		"other heartbeats and news pass": func(t *testing.T, l *idleLeader) {
 			require.Zero(t, l.delay("n3", emptyAppend(2, 0, 0)))
