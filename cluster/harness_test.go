@@ -221,7 +221,7 @@ type testNode struct {
 func testTuning() Tuning {
 	return Tuning{
 		HeartbeatTimeout: 600 * time.Millisecond, ElectionTimeout: 600 * time.Millisecond, LeaderLeaseTimeout: 500 * time.Millisecond,
-		AutopilotUpdate: 100 * time.Millisecond, AutopilotReconcile: 100 * time.Millisecond, Stabilization: 200 * time.Millisecond,
+		AutopilotUpdate: 400 * time.Millisecond, AutopilotReconcile: 100 * time.Millisecond, Stabilization: 200 * time.Millisecond,
 		ReplaceDeadAfter: time.Hour, MemberPoll: 20 * time.Millisecond,
 		GossipProbe: 100 * time.Millisecond, GossipRejoin: 200 * time.Millisecond,
 	}

@@ -361,7 +361,7 @@ func (c *Cluster) launch(config server.Config, more ...func(*server.Options)) (*
 func tuning() cluster.Tuning {
 	return cluster.Tuning{
 		HeartbeatTimeout: 700 * time.Millisecond, ElectionTimeout: 700 * time.Millisecond, LeaderLeaseTimeout: 600 * time.Millisecond,
-		AutopilotUpdate: 100 * time.Millisecond, AutopilotReconcile: 200 * time.Millisecond, Stabilization: 300 * time.Millisecond,
+		AutopilotUpdate: 400 * time.Millisecond, AutopilotReconcile: 200 * time.Millisecond, Stabilization: 300 * time.Millisecond,
 		MemberPoll: 50 * time.Millisecond, GossipProbe: 500 * time.Millisecond, GossipRejoin: time.Second,
 	}
 }
