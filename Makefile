@@ -79,7 +79,7 @@ quick: ## the fast tests, without the race detector and clusters; under 30 s on 
 test: ## all tests with the race detector; three to five minutes on two cores once compiled
 	GORACE="atexit_sleep_ms=100 $(GORACE)" $(GO) test -race -vet=off -p $(TEST_PACKAGES) $(LONGEST) $(PACKAGES)
 	$(GO) test -vet=off ./audit/ ./fsm/ ./policy/... ./revocation/ ./sessions/
-	$(GO) test -vet=off -run 'Allocat|HundredThousandHandles|NobodySpeaks|FreshForHours|DenyFlood' ./api/ ./client/ ./cluster/
+	$(GO) test -vet=off -run 'Allocat|HundredThousandHandles|NobodySpeaks|FreshForHours|DenyFlood' ./api/ ./client/ ./cluster/ ./proofs/
 
 record: ## add the public interfaces of the commit RELEASE to test/compat
 	@[ -n "$(RELEASE)" ] || { echo "name the release: make record RELEASE=<commit>"; exit 2; }; \

@@ -15,6 +15,7 @@ import (
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/proofs"
 	"github.com/deputy-id/deputy/test/hostile"
+	"github.com/deputy-id/deputy/test/racedetector"
 )
 
 // The ceilings stand beside what they bound, so that one run of
@@ -153,6 +154,9 @@ func BenchmarkNonce(b *testing.B) {
 
 // What a check may allocate. The standard library allocates for the signatures of ES256 and RS256 itself.
 func TestChecksAllocateLittle(t *testing.T) {
+	if racedetector.Enabled {
+		t.Skip("the race detector empties pools at random; make test runs this again without it")
+	}
 	keys := publicKeys(t)
 	most := map[proofs.Algorithm]struct{ assertion, proof float64 }{
 		proofs.EdDSA: {4, 7}, proofs.ES256: {20, 25}, proofs.RS256: {20, 25},
