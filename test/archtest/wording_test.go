@@ -8,30 +8,12 @@ import (
 	"os"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 )
-
-// notYetChecked lists folders and files whose texts still need a rewrite. Remove entries; never add one.
-var notYetChecked = []string{
-	"api",
-	"audit",
-	"bench",
-	"cluster",
-	"cmd/deputy/benchrun.go",
-	"fsm",
-	"identity",
-	"node",
-	"policy",
-	"proofs",
-	"revocation",
-	"server",
-	"tokens",
-}
 
 // avoidedWords must not appear in texts that users see. A pattern matches whole words in any case.
 var avoidedWords = []struct{ pattern, why, instead string }{
@@ -58,7 +40,7 @@ var avoidedWords = []struct{ pattern, why, instead string }{
 }
 
 func TestUserVisibleTextsUsePlainWords(t *testing.T) {
-	findings, err := checkWording(os.DirFS("../.."), notYetChecked)
+	findings, err := checkWording(os.DirFS("../.."))
 	require.NoError(t, err)
 	for _, finding := range findings {
 		t.Error(finding)
@@ -80,9 +62,8 @@ func TestWordingCheckReadsOnlyUserVisibleTexts(t *testing.T) {
 		{"test/a/a.go", `package a; const c = "nobody knows"`, ""},
 		{"a/testdata/a.md", "nobody", ""},
 		{"README.md", "Run it as `nobody`.", ""},
-		{"skipped/a.md", "nobody", ""},
 	} {
-		findings, err := checkWording(fstest.MapFS{test.file: {Data: []byte(test.text)}}, []string{"skipped"})
+		findings, err := checkWording(fstest.MapFS{test.file: {Data: []byte(test.text)}})
 		require.NoError(t, err)
 		if test.want == "" {
 			require.Empty(t, findings)
@@ -94,7 +75,7 @@ func TestWordingCheckReadsOnlyUserVisibleTexts(t *testing.T) {
 }
 
 // checkWording returns one finding for each use of an avoided word.
-func checkWording(root fs.FS, skip []string) (findings []string, err error) {
+func checkWording(root fs.FS) (findings []string, err error) {
 	var groups []string
 	for i, word := range avoidedWords {
 		groups = append(groups, fmt.Sprintf("(?P<w%d>%s)", i, strings.ReplaceAll(word.pattern, " ", `\s+`)))
@@ -104,7 +85,7 @@ func checkWording(root fs.FS, skip []string) (findings []string, err error) {
 		if err != nil || name == "." {
 			return err
 		}
-		ignored := slices.Contains(skip, name) || entry.Name()[0] == '.' || entry.Name() == "testdata" || entry.Name() == "node_modules"
+		ignored := entry.Name()[0] == '.' || entry.Name() == "testdata" || entry.Name() == "node_modules"
 		if ignored && entry.IsDir() {
 			return fs.SkipDir
 		}
