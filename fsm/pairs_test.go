@@ -168,14 +168,14 @@ func TestAMintTellsPairsOfOneHashApart(t *testing.T) {
 	// As if the hash of ann's pair were that of bob's, too, and bob's came first.
 	d.putPair(hash, anns, bobs)
 	d.putPair(hash, pair{}, anns)
-	m.fsm.publish(stateOf(m.fsm))
+	m.fsm.publish()
 	lent, err := m.fsm.View().ActiveDelegation("inbox", "ann@x", "", epoch)
 	require.Nil(t, err)
 	require.Equal(t, "ann@x", lent.Delegation.Principal)
 	require.Equal(t, anns.lead.key(), lent.Delegation.ID)
 
 	d.putPair(hash, anns, pair{})
-	m.fsm.publish(stateOf(m.fsm))
+	m.fsm.publish()
 	_, err = m.fsm.View().ActiveDelegation("inbox", "ann@x", "", epoch)
 	require.Equal(t, identity.CodeDelegationMissing, err.Code, "bob's is not hers")
 }

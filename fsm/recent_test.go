@@ -134,7 +134,7 @@ func TestNamesWhoseHashesBeginAlikeAreListedApart(t *testing.T) {
 	for _, filed := range []bool{false, true} {
 		if filed {
 			s.delegations.fileAll()
-			m.fsm.publish(s)
+			m.fsm.publish()
 		}
 		v := m.fsm.View()
 		for _, principal := range []string{one, other} {

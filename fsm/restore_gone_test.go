@@ -36,15 +36,15 @@ func TestDelegationsOfTheDeletedAreRestoredBesideAllOthers(t *testing.T) {
 	for i := range principals / 2 {
 		s.principals.delete(fmt.Sprintf("user-%d@x", 2*i))
 	}
-	m.fsm.publish(s)
+	m.fsm.publish()
 
 	taken := persist(t, m.fsm)
 	s.delegations.fileAll()
 	for range 5 {
 		other := New(Options{Revocations: revocation.NewSet()})
 		require.NoError(t, other.Restore(io.NopCloser(bytes.NewReader(taken))))
-		requireSameRecords(t, s.delegations.byAgent, other.state.delegations.byAgent, "agent")
-		requireSameRecords(t, s.delegations.byPrincipal, other.state.delegations.byPrincipal, "principal")
+		requireSameRecords(t, s.delegations.byAgent, stateOf(other).delegations.byAgent, "agent")
+		requireSameRecords(t, s.delegations.byPrincipal, stateOf(other).delegations.byPrincipal, "principal")
 		require.True(t, bytes.Equal(taken, persist(t, other)))
 	}
 }

@@ -106,7 +106,7 @@ func TestARestoredTableIsInTheOrdersOfTheOneItWasTakenOf(t *testing.T) {
 			s.agents.delete("agent-0")
 			s.principals.delete("user-0@x")
 		}
-		m.fsm.publish(s)
+		m.fsm.publish()
 
 		other := New(Options{Revocations: revocation.NewSet()})
 		taken, err := m.fsm.Snapshot()
@@ -115,7 +115,7 @@ func TestARestoredTableIsInTheOrdersOfTheOneItWasTakenOf(t *testing.T) {
 		require.NoError(t, taken.Persist(&b))
 		require.NoError(t, other.Restore(io.NopCloser(bytes.NewReader(b.Bytes()))))
 
-		want, got := stateOf(m.fsm).delegations, other.state.delegations
+		want, got := stateOf(m.fsm).delegations, stateOf(other).delegations
 		want.fileAll()
 		require.Equal(t, want.byID.work.Items(), got.byID.work.Items())
 		require.Equal(t, want.byExpiry.work.Items(), got.byExpiry.work.Items())

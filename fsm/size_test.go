@@ -94,7 +94,7 @@ func TestReplicasForgetTheSameReceipts(t *testing.T) {
 			stateOf(m.fsm).apply(Command{ID: commandID(i), ClientKey: true, Time: now, Body: batch})
 			stateOf(m.fsm).apply(Command{ID: commandID(i), Time: now, Body: UpdateAgent{Agent: heavy}})
 		}
-		m.fsm.publish(stateOf(m.fsm))
+		m.fsm.publish()
 	}
 	play(one, 0, 30)
 	require.Greater(t, stateOf(one.fsm).clients.bytes, maxReceiptBytes/5)
