@@ -104,14 +104,17 @@ func (c *Call) provesInForm() bool {
 }
 
 // IdentifyRunner finds the agent that wants a session of its own, by HTTP Basic.
-func (c *Call) IdentifyRunner() error {
+func (c *Call) IdentifyRunner() error { return c.identifyBasic(clientAgent, "agent") }
+
+// identifyBasic finds a client by HTTP Basic alone. A refusal calls it by the noun.
+func (c *Call) identifyBasic(kinds clientKind, noun string) error {
 	_, rest := Authorization(c.ctx)
 	given, err := c.basicCredentials(rest)
 	if err != nil {
 		return err
 	}
-	if !c.proves(given, clientAgent) {
-		return unknownClient("the agent is unknown, or its secret is wrong or expired")
+	if !c.proves(given, kinds) {
+		return unknownClient("the %s is unknown, or its secret is wrong or expired", noun)
 	}
 	return nil
 }
@@ -150,14 +153,7 @@ func (c *Call) identifyAsker() error {
 	scheme, rest := Authorization(c.ctx)
 	switch {
 	case EqualFold(scheme, "basic"):
-		given, err := c.basicCredentials(rest)
-		if err != nil {
-			return err
-		}
-		if !c.proves(given, clientAgent|clientApplication) {
-			return unknownClient("the client is unknown, or its secret is wrong or expired")
-		}
-		return nil
+		return c.identifyBasic(clientAgent|clientApplication, "client")
 	case EqualFold(scheme, "bearer") && bytes.IndexByte(rest, ' ') > 0: // see ownCredential
 		client, token, _ := bytes.Cut(rest, []byte{' '})
 		return c.identifyByWorkload(string(client), token, clientAgent|clientApplication)
@@ -241,14 +237,4 @@ func (c *Call) asApplication() bool {
 }
 
 // identifyValidator finds the application that checks tokens by itself.
-func (c *Call) identifyValidator() error {
-	_, rest := Authorization(c.ctx)
-	given, err := c.basicCredentials(rest)
-	if err != nil {
-		return err
-	}
-	if !c.proves(given, clientApplication) {
-		return unknownClient("the application is unknown, or its secret is wrong or expired")
-	}
-	return nil
-}
+func (c *Call) identifyValidator() error { return c.identifyBasic(clientApplication, "application") }
