@@ -39,6 +39,10 @@ func TestHistoryModelTellsRightFromWrong(t *testing.T) {
 		{"a refusal that took effect", porcupine.Illegal, []porcupine.Operation{
 			do(11, 12, actionPatch, "b", told{outcome: outcomeChanged}), do(13, 14, actionGet, "", shows("b", false)),
 		}},
+		{"a suspension that a deletion has lifted", porcupine.Illegal, []porcupine.Operation{
+			do(11, 12, actionSuspend, "", shows("a", true)), do(13, 14, actionDelete, "", told{outcome: outcomeDone}),
+			do(15, 16, actionCreate, "b", shows("b", false)),
+		}},
 		{"two that both make it", porcupine.Illegal, []porcupine.Operation{do(11, 12, actionCreate, "b", shows("b", false))}},
 		{"an unknown write that shows late", porcupine.Ok, []porcupine.Operation{
 			do(11, math.MaxInt64, actionReplace, "b", told{outcome: outcomeUnknown}), do(12, 13, actionGet, "", shows("a", false)),

@@ -108,7 +108,7 @@ func allowed(now register, w wish, got told) (bool, register) {
 // effect is what becomes of an agent by an action that is done.
 func effect(now register, w wish) (next register, possible bool) {
 	if w.action == actionCreate {
-		return register{exists: true, text: w.text}, !now.exists
+		return register{exists: true, text: w.text, suspended: now.suspended}, !now.exists
 	}
 	if !now.exists {
 		return now, false
@@ -122,7 +122,7 @@ func effect(now register, w wish) (next register, possible bool) {
 	case actionActivate:
 		next.suspended = false
 	case actionDelete:
-		next = register{}
+		next = register{suspended: now.suspended} // a stop outlives the deletion
 	}
 	return next, true
 }
