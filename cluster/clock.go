@@ -33,7 +33,8 @@ type ClockGuard struct {
 	at     time.Duration // boot time no later than then
 	within time.Duration // and no earlier than this much before it was seen
 
-	wrong atomic.Bool // as of the last look
+	wrong  atomic.Bool // as of the last look
+	warned atomic.Bool // the last call of ShouldYield found a leader with a wrong clock
 }
 
 // ClockOptions are what a ClockGuard needs of its node.
@@ -146,6 +147,17 @@ func (g *ClockGuard) confirms(ctx context.Context, id string) bool {
 // long as this one does, either nothing is stamped or agreed time stands still, and nobody holds a lease. Of another
 // node it may mean that the leader's is wrong.
 func (g *ClockGuard) Wrong() bool { return g.wrong.Load() }
+
+// ShouldYield is called at intervals. It reports whether this node has led with a wrong clock at two calls in a row.
+//
+// Only a lease round clears Wrong, and that needs a leader. Two nodes with an outdated verdict would otherwise hand leadership
+// back and forth before either completes a round.
+func (g *ClockGuard) ShouldYield(leads bool) bool {
+	wrong := leads && g.Wrong()
+	yield := wrong && g.warned.Load()
+	g.warned.Store(wrong && !yield)
+	return yield
+}
 
 // Offset is how far this node's clock is at least ahead of agreed time; negative: behind. Within the time that a
 // lease round takes nobody can tell.

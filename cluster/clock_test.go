@@ -133,3 +133,18 @@ func TestNewLeaderAsksAMajorityBeforeItsFirstStamp(t *testing.T) {
 		})
 	}
 }
+
+func TestANewLeaderHasOneIntervalToConfirmItsClock(t *testing.T) {
+	agreed, ahead := time.Unix(1e9, 0), time.Minute
+	g := cluster.NewClockGuard(cluster.ClockOptions{
+		Agreed: func() time.Time { return agreed }, Wall: func() time.Time { return agreed.Add(ahead) }, Boot: cluster.BootTime,
+	})
+	require.Error(t, g.Agree(0))
+	require.False(t, g.ShouldYield(false))
+	require.False(t, g.ShouldYield(true))
+	require.True(t, g.ShouldYield(true))
+	require.False(t, g.ShouldYield(true), "leadership has come back")
+	ahead = 0
+	require.NoError(t, g.Agree(0))
+	require.False(t, g.ShouldYield(true))
+}

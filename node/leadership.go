@@ -51,11 +51,13 @@ func (n *Node) whyNotLead() string {
 // yieldLeadership hands leadership over whenever this node has it and should not: an election may bring it back.
 func (n *Node) yieldLeadership(ctx context.Context) error {
 	return every(ctx, yieldEvery, func() error {
-		if !n.cluster.IsLeader() {
+		leads := n.cluster.IsLeader()
+		wrongClock := n.proposer.clock.ShouldYield(leads)
+		if !leads {
 			return nil
 		}
 		why := n.whyNotLead()
-		if why == "" && n.proposer.clock.Wrong() {
+		if why == "" && wrongClock {
 			// Only of a leader it is sure that the wrong clock is its own, so no successor is refused for this.
 			why = "its clock is wrong"
 		}

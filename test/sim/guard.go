@@ -46,7 +46,7 @@ func (n *node) yieldLeadership(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if n.raft.State() == raft.Leader && n.guard.Wrong() {
+		if n.guard.ShouldYield(n.raft.State() == raft.Leader) {
 			n.lab.history.add("%s leads and its clock is wrong: it hands over", n.id)
 			_ = n.raft.LeadershipTransfer().Error() // the next round tries again
 		}
