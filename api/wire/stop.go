@@ -14,6 +14,7 @@ type Stop struct {
 	Denied          *Denied          `json:"denied,omitempty" doc:"with wait=fenced: the nodes that denied the handles before the commit"`
 	ValidatorsUntil identity.Instant `json:"validators_until,omitempty" doc:"once fenced: the time by which all validators with a lease enforce the stop"`
 	OfflineUntil    identity.Instant `json:"offline_until,omitempty" doc:"once fenced: the time by which all tokens for offline verification have expired"`
+	Receipt         *Receipt         `json:"receipt,omitempty" doc:"with wait=fenced, if the cluster has gateways: the calls that ended"`
 	Detail          string           `json:"detail,omitempty" doc:"additional information"`
 }
 

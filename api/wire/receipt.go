@@ -1,0 +1,21 @@
+package wire
+
+import "github.com/deputy-id/deputy/identity"
+
+// Receipt reports the effect of a stop at the gateways. It contains only what is certain.
+type Receipt struct {
+	Complete     bool             `json:"complete" doc:"true: every gateway has acknowledged the stop, or its lease has expired"`
+	NoCallsAfter identity.Instant `json:"no_calls_after,omitempty" doc:"no gateway accepts a new call after this time; a gateway that has not acknowledged may still send a call that it checked before a pause"`
+	CallCounts
+	Gateways []FencedGateway `json:"gateways"`
+	Summary  string          `json:"summary" doc:"the receipt in words"`
+}
+
+// FencedGateway is one gateway's part in a receipt.
+type FencedGateway struct {
+	Name     string  `json:"name"`
+	Instance string  `json:"instance"`
+	State    string  `json:"state" doc:"fenced, lease-expired or waiting; only a fenced gateway has counts"`
+	After    float64 `json:"after_ms" doc:"milliseconds from the commit"`
+	CallCounts
+}
