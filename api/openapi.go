@@ -237,6 +237,7 @@ var enums = map[reflect.Type][]string{
 	reflect.TypeFor[identity.CredentialKind]():   Words(identity.CredentialSecret, identity.CredentialKeys, identity.CredentialWorkload),
 	reflect.TypeFor[identity.PrincipalClaim]():   Words(identity.ClaimEmail, identity.ClaimSubject),
 	reflect.TypeFor[identity.PolicyMode]():       Words(identity.PolicyModes()...),
+	reflect.TypeFor[identity.ArgumentType]():     Words(identity.ArgumentTypes()...),
 	reflect.TypeFor[identity.Role]():             Words(identity.Roles()...),
 }
 

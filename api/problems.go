@@ -63,6 +63,7 @@ var Problems = map[identity.Code]problem{
 	identity.CodeChainTooLong:           {403, "The chain of agents is too long", "invalid_grant"},
 	identity.CodeChainCycle:             {403, "The chain of agents has a cycle", "invalid_grant"},
 	identity.CodePolicyDenied:           {403, "A policy forbids this", "access_denied"},
+	identity.CodeArgumentInvalid:        {403, "An argument does not match its declaration", "access_denied"},
 	identity.CodeApprovalRequired:       {403, "A human has to approve this", "access_denied"},
 	identity.CodeApprovalDenied:         {403, "A human has denied this", "access_denied"},
 	identity.CodeRevoked:                {403, "It was revoked", "invalid_grant"},

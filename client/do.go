@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -41,6 +42,9 @@ type Request struct {
 	ContentType string
 	// Patience is how long a node may take to answer, where that is longer than usual.
 	Patience time.Duration
+
+	maxBody  int           // replaces wire.MaxBodyBytes
+	failover time.Duration // replaces attemptTimeout; it doubles each round, so that a slow cluster can still respond
 }
 
 // Answer is what comes with the body of an answer.
@@ -84,10 +88,11 @@ func (c *Client) Do(ctx context.Context, r *Request, out any) (*Answer, error) {
 			}
 			wait *= 2
 		}
+		timeout := cmp.Or(r.failover<<round, max(attemptTimeout, r.Patience))
 		first := int(c.preferred.Load())
 		for i := range c.addresses {
 			n := (first + i) % len(c.addresses)
-			answer, err := c.prove(ctx, c.addresses[n], r, &sending{body, contentType, key, issuer}, out)
+			answer, err := c.prove(ctx, c.addresses[n], r, &sending{body, contentType, key, issuer, timeout}, out)
 			var no *Error
 			switch {
 			case err == nil:
@@ -131,6 +136,7 @@ type sending struct {
 	body             []byte
 	contentType, key string
 	issuer           string // where something has to be signed
+	timeout          time.Duration
 }
 
 // signs reports whether each attempt needs a signature of its own.
@@ -182,7 +188,7 @@ func (c *Client) attempt(ctx context.Context, address *url.URL, r *Request, s *s
 	if len(r.Query) > 0 {
 		target += "?" + r.Query.Encode()
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(attemptTimeout, r.Patience))
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, r.Method, target, bytes.NewReader(body))
 	if err != nil {
@@ -276,8 +282,8 @@ func (r *Request) encode() (body []byte, contentType string, err error) {
 			return nil, "", fmt.Errorf("encoding the body of %s %s: %w", r.Method, r.Path, err)
 		}
 	}
-	if len(body) > wire.MaxBodyBytes {
-		return nil, "", identity.Errorf(identity.CodeTooLarge, "the body of %s %s has %d bytes; nodes take %d", r.Method, r.Path, len(body), wire.MaxBodyBytes)
+	if limit := cmp.Or(r.maxBody, wire.MaxBodyBytes); len(body) > limit {
+		return nil, "", identity.Errorf(identity.CodeTooLarge, "the body of %s %s has %d bytes; nodes take %d", r.Method, r.Path, len(body), limit)
 	}
 	return body, contentType, nil
 }

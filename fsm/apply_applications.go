@@ -85,7 +85,7 @@ func (s *state) signingFrom(a *identity.Application) identity.Instant {
 	return from
 }
 
-// ownsAlone refuses an audience or a scope that belongs to another application: a token for the one would
+// ownsAlone refuses an audience, address or scope that belongs to another application: a token for the one would
 // be good at the other.
 func (s *state) ownsAlone(a *identity.Application) *identity.Error {
 	if other, ok := find(s.audiences.work, a.Audience); ok && other.Name != a.Name {
@@ -93,6 +93,11 @@ func (s *state) ownsAlone(a *identity.Application) *identity.Error {
 	}
 	if other, ok := find(s.resources.work, identity.ResourceKey(a.Audience)); ok && other.Name != a.Name && s.format > FirstFormat {
 		return identity.Errorf(identity.CodeAlreadyExists, "the audience %.300q belongs to application %s, as %.300q", a.Audience, other.Name, other.Audience)
+	}
+	for _, address := range a.Addresses {
+		if other, ok := find(s.resources.work, identity.ResourceKey(address)); ok && other.Name != a.Name {
+			return identity.Errorf(identity.CodeAlreadyExists, "the address %.300q belongs to application %s", address, other.Name)
+		}
 	}
 	for scope := range a.Scopes.All() {
 		if other, ok := find(s.scopes.work, scope); ok && other.Name != a.Name {
@@ -116,31 +121,31 @@ func (s *state) indexApplication(a *identity.Application) {
 	s.applications.set(named[*identity.Application]{a.Name, a})
 	if a.Audience != "" {
 		s.audiences.set(named[*identity.Application]{a.Audience, a})
-		s.indexResource(a)
+		for _, key := range a.ResourceKeys() {
+			s.indexResource(key, a)
+		}
 	}
 	for scope := range a.Scopes.All() {
 		s.scopes.set(named[*identity.Application]{scope, a})
 	}
 }
 
-// indexResource makes an application findable by every spelling of its audience. Clusters of the first format may have
+// indexResource makes an application findable by every spelling of one URI. Clusters of the first format may have
 // several with one key: the first by name is found, on every replica.
-func (s *state) indexResource(a *identity.Application) {
-	key := identity.ResourceKey(a.Audience)
+func (s *state) indexResource(key string, a *identity.Application) {
 	if other, ok := find(s.resources.work, key); !ok || a.Name <= other.Name {
 		s.resources.set(named[*identity.Application]{key, a})
 	}
 }
 
-func (s *state) unindexResource(a *identity.Application) {
-	key := identity.ResourceKey(a.Audience)
+func (s *state) unindexResource(key string, a *identity.Application) {
 	if found, ok := find(s.resources.work, key); !ok || found.Name != a.Name {
 		return
 	}
 	s.resources.delete(named[*identity.Application]{key: key})
 	s.applications.work.Scan(func(n named[*identity.Application]) bool {
-		if n.value.Name != a.Name && identity.ResourceKey(n.value.Audience) == key {
-			s.indexResource(n.value)
+		if n.value.Name != a.Name && n.value.HasResource(key) {
+			s.indexResource(key, n.value)
 		}
 		return true
 	})
@@ -148,7 +153,9 @@ func (s *state) unindexResource(a *identity.Application) {
 
 func (s *state) unindexApplication(a *identity.Application) {
 	s.audiences.delete(named[*identity.Application]{key: a.Audience})
-	s.unindexResource(a)
+	for _, key := range a.ResourceKeys() {
+		s.unindexResource(key, a)
+	}
 	for scope := range a.Scopes.All() {
 		s.scopes.delete(named[*identity.Application]{key: scope})
 	}

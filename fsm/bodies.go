@@ -140,7 +140,7 @@ func (b CreateApplication) since() Format { return applicationSince(&b.Applicati
 func (b UpdateApplication) since() Format { return applicationSince(&b.Application) }
 
 func applicationSince(a *identity.Application) Format {
-	if a.HashedHandles || a.SigningAlg != "" {
+	if a.HashedHandles || a.SigningAlg != "" || len(a.Addresses) > 0 || len(a.Arguments) > 0 {
 		return 2
 	}
 	return FirstFormat

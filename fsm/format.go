@@ -51,6 +51,13 @@ func (b AddCredential) since() Format {
 	return FirstFormat
 }
 
+func (b CreateAPIToken) since() Format {
+	if len(b.APIToken.Applications) > 0 {
+		return 2
+	}
+	return FirstFormat
+}
+
 func (b TrustIssuer) since() Format {
 	if b.Issuer.IdentityGrants {
 		return 2

@@ -13,15 +13,19 @@ const (
 	RoleRuntime     Role = "runtime"     // sessions on behalf of users, for the agents listed
 	RoleApprover    Role = "approver"    // says yes or no to approvals
 	RoleAuditor     Role = "auditor"     // reads everything, changes nothing
+	RoleGateway     Role = "gateway"     // guards the applications listed
 )
 
 // Roles lists every role, in the order they are shown.
 func Roles() []Role {
-	return []Role{RoleAdmin, RoleOperator, RoleProvisioner, RoleRuntime, RoleApprover, RoleAuditor}
+	return []Role{RoleAdmin, RoleOperator, RoleProvisioner, RoleRuntime, RoleApprover, RoleAuditor, RoleGateway}
 }
 
 // AnyAgent in APIToken.Agents lets role runtime act for every agent.
 const AnyAgent = "*"
+
+// MaxGuarded bounds APIToken.Applications.
+const MaxGuarded = 256
 
 // APIToken is an operator's or a runtime's access to the admin surface. A session that it asked for carries its
 // id as a handle, like that of a credential, so that revoking a leaked one kills what it minted.
@@ -36,6 +40,8 @@ type APIToken struct {
 	By      string   `codec:"b,omitempty"`  // id of the API token, or node, that made it; empty where format 1 was in force
 	// Imported says that it came with a backup: until minting is opened again it is unknown whether it was deleted since.
 	Imported bool `codec:"im,omitempty"`
+	// Applications are the names of the applications that role gateway guards.
+	Applications []string `codec:"ap,omitempty"`
 }
 
 // Has reports whether the token carries the role, by itself or as admin.
@@ -59,6 +65,11 @@ func (t *APIToken) MayRun(agent string) bool {
 		}
 	}
 	return false
+}
+
+// MayGuard reports whether the token may act as a gateway in front of the application.
+func (t *APIToken) MayGuard(application string) bool {
+	return t.Has(RoleAdmin) || t.Has(RoleGateway) && slices.Contains(t.Applications, application)
 }
 
 // RunsAny reports whether the token may run one of the agents.
@@ -93,6 +104,13 @@ func (t *APIToken) Validate() error {
 			v.name("/agents", name)
 		}
 	}
+	switch guards := slices.Contains(t.Roles, RoleGateway); {
+	case guards && len(t.Applications) == 0:
+		v.add("/applications", "is empty; role gateway names the applications that it guards")
+	case !guards && len(t.Applications) > 0:
+		v.add("/applications", "limits only role gateway; add that role, or name no applications")
+	}
+	v.names("/applications", t.Applications, MaxGuarded)
 	if !t.Expires.IsZero() && t.Expires <= t.Created {
 		v.add("/expires_at", "lies in the past")
 	}

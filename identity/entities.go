@@ -115,6 +115,10 @@ type Application struct {
 	// SigningAlg is the algorithm of the tokens for it, from SigningFrom on. Empty: EdDSA.
 	SigningAlg  SigningAlg `codec:"sa,omitempty"`
 	SigningFrom Instant    `codec:"sf,omitempty"`
+	// Addresses are further URIs that clients may request it by, such as its URL at a gateway. Tokens carry Audience.
+	Addresses []string `codec:"ad,omitempty"`
+	// Arguments are the arguments of its tools that policies may read.
+	Arguments []Argument `codec:"ar,omitempty"`
 }
 
 // Validate holds every field that a caller may set to its bound.
@@ -131,6 +135,8 @@ func (a *Application) Validate() error {
 		v.add("/verification", "is %q; it must be %s or %s", a.Verification, VerifyOnline, VerifyOffline)
 	}
 	v.signingAlg("/signing_alg", a.SigningAlg)
+	v.addresses("/addresses", a.Addresses)
+	v.declarations("/arguments", a.Arguments)
 	return v.err("the application is not valid")
 }
 

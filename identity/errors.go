@@ -54,6 +54,7 @@ const (
 	CodeUnknownAudience        Code = "unknown-audience"
 	CodeChainTooLong           Code = "chain-too-long"
 	CodeChainCycle             Code = "chain-cycle"
+	CodeArgumentInvalid        Code = "invalid-argument" // a call does not match its tool's declared arguments
 	CodePolicyDenied           Code = "policy-denied"
 	CodeApprovalRequired       Code = "approval-required"
 	CodeApprovalDenied         Code = "approval-denied" // a human said no to exactly this, not long ago

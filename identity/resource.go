@@ -1,6 +1,10 @@
 package identity
 
-import "strings"
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // ResourceKey returns what the spellings of one URI have in common: scheme and host in any case, the scheme's own port
 // written out or not, and an empty path with or without its slash (RFC 3986 sections 6.2.2.1 and 6.2.3). It is for lookups
@@ -32,4 +36,31 @@ func ResourceKey(uri string) string {
 		return uri
 	}
 	return scheme + "://" + user + bare + path
+}
+
+// ResourceKeys returns the distinct keys of the application's audience and addresses.
+func (a *Application) ResourceKeys() []string {
+	keys := []string{ResourceKey(a.Audience)}
+	for _, address := range a.Addresses {
+		if key := ResourceKey(address); !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// HasResource reports whether the URI is the application's audience or one of its addresses, in any spelling.
+func (a *Application) HasResource(uri string) bool {
+	key := ResourceKey(uri)
+	return key == ResourceKey(a.Audience) || slices.ContainsFunc(a.Addresses, func(address string) bool { return key == ResourceKey(address) })
+}
+
+func (v *violations) addresses(pointer string, list []string) {
+	if len(list) > MaxAddresses {
+		v.add(pointer, "has %d entries; at most %d are allowed", len(list), MaxAddresses)
+		return
+	}
+	for i, address := range list {
+		v.uri(fmt.Sprintf("%s/%d", pointer, i), address, MaxAudienceLength)
+	}
 }

@@ -36,7 +36,7 @@ func (a *handlers) apiTokenRoutes() []api.Route {
 }
 
 func showAPIToken(t *identity.APIToken) wire.APIToken {
-	return wire.APIToken{ID: t.ID, Name: t.Name, Roles: api.NonNil(t.Roles), Agents: t.Agents, CreatedAt: t.Created, CreatedBy: t.By, ExpiresAt: t.Expires}
+	return wire.APIToken{ID: t.ID, Name: t.Name, Roles: api.NonNil(t.Roles), Agents: t.Agents, Applications: t.Applications, CreatedAt: t.Created, CreatedBy: t.By, ExpiresAt: t.Expires}
 }
 
 func (a *handlers) createAPIToken(c *api.Call) error {
@@ -48,7 +48,7 @@ func (a *handlers) createAPIToken(c *api.Call) error {
 	hash := identity.HashSecret(secret)
 	token := identity.APIToken{
 		ID: c.NewID(identity.PrefixAPIToken), Name: request.Name, Hash: hash[:], Roles: request.Roles,
-		Agents: sortedSet(request.Agents), Created: c.Now(), Expires: request.ExpiresAt,
+		Agents: sortedSet(request.Agents), Applications: sortedSet(request.Applications), Created: c.Now(), Expires: request.ExpiresAt,
 	}
 	if err := token.Validate(); err != nil {
 		return err

@@ -49,11 +49,22 @@ func (a *handlers) applicationRoutes() []api.Route {
 // the field must not change how tokens are signed.
 func applicationOf(r *wire.ApplicationRequest, signing identity.SigningAlg, now identity.Instant) identity.Application {
 	verification := cmp.Or(r.Verification, identity.VerifyOnline)
+	var arguments []identity.Argument
+	for _, a := range r.Arguments {
+		arguments = append(arguments, identity.Argument(a))
+	}
 	return identity.Application{
 		Name: r.Name, Description: r.Description, Audience: r.Audience, Scopes: r.Scopes,
 		Tags: sortedSet(r.Tags), Verification: verification, HashedHandles: r.HashedHandles, Created: now,
-		SigningAlg: signingAlgOf(r.SigningAlg, signing),
+		SigningAlg: signingAlgOf(r.SigningAlg, signing), Addresses: sortedSet(r.Addresses), Arguments: arguments,
 	}
+}
+
+func showArguments(declared []identity.Argument) (shown []wire.DeclaredArgument) {
+	for _, a := range declared {
+		shown = append(shown, wire.DeclaredArgument(a))
+	}
+	return shown
 }
 
 func showApplication(a *identity.Application) wire.Application {
@@ -61,7 +72,7 @@ func showApplication(a *identity.Application) wire.Application {
 		ID: a.Name, Name: a.Name, Description: a.Description, Audience: a.Audience, Scopes: a.Scopes, Tags: api.NonNil(a.Tags),
 		Verification: a.Verification, HashedHandles: a.HashedHandles, Credentials: showCredentials(a.Credentials),
 		CreatedAt: a.Created, UpdatedAt: a.Updated, Revision: a.Revision,
-		SigningAlg: cmp.Or(a.SigningAlg, identity.EdDSA),
+		SigningAlg: cmp.Or(a.SigningAlg, identity.EdDSA), Addresses: a.Addresses, Arguments: showArguments(a.Arguments),
 	}
 	if a.SigningFrom > a.Updated {
 		shown.SigningAlgFrom = a.SigningFrom
@@ -96,6 +107,7 @@ func (a *handlers) updateApplication(c *api.Call, current *identity.Application)
 	request, ifRevision, err := readUpdate(c, wire.ApplicationRequest{
 		Name: current.Name, Description: current.Description, Audience: current.Audience, Scopes: current.Scopes,
 		Tags: current.Tags, Verification: current.Verification, HashedHandles: current.HashedHandles, SigningAlg: current.SigningAlg,
+		Addresses: current.Addresses, Arguments: showArguments(current.Arguments),
 	}, current.Revision)
 	if err != nil {
 		return err

@@ -86,7 +86,7 @@ func narrowTo(c *api.Call, g *proofs.IdentityGrant) error {
 			app, ok = c.View().ApplicationByAudience(wanted)
 		}
 		granted := func(resource string) bool {
-			return ok && identity.ResourceKey(resource) == identity.ResourceKey(app.Audience)
+			return ok && app.HasResource(resource)
 		}
 		if len(g.Resources) > 0 && !slices.ContainsFunc(g.Resources, granted) {
 			return identity.Errorf(identity.CodeUnknownAudience, "the grant is not for %.200q", wanted)
@@ -108,7 +108,7 @@ func scopesOf(c *api.Call, g *proofs.IdentityGrant) identity.Scopes {
 	kept := slices.DeleteFunc(most.List(), func(scope string) bool {
 		owner, owned := c.View().ApplicationOwning(scope)
 		return owned && !slices.ContainsFunc(g.Resources, func(resource string) bool {
-			return identity.ResourceKey(resource) == identity.ResourceKey(owner.Audience)
+			return owner.HasResource(resource)
 		})
 	})
 	return identity.Scopes(strings.Join(kept, " ")) // in order, as they were

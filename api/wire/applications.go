@@ -14,6 +14,17 @@ type ApplicationRequest struct {
 	HashedHandles bool `json:"hashed_handles,omitempty" since:"2" doc:"true: the revocation stream sends this application hashes instead of the names of agents and principals"`
 
 	SigningAlg identity.SigningAlg `json:"signing_alg,omitempty" since:"2" doc:"algorithm that signs its tokens, EdDSA or ES256; absent: the cluster's default on creation, unchanged on update"`
+
+	Addresses []string           `json:"addresses,omitempty" since:"2" doc:"up to 16 further URIs that resource and audience may name, such as its URL at a gateway; unique"`
+	Arguments []DeclaredArgument `json:"arguments,omitempty" since:"2" doc:"up to 128 arguments of its tools that policies may read"`
+}
+
+// DeclaredArgument is an argument of a tool that policies may read.
+type DeclaredArgument struct {
+	Tool     string                `json:"tool"`
+	Name     string                `json:"name" doc:"dots separate the names of nested objects"`
+	Type     identity.ArgumentType `json:"type" doc:"a call with another type is refused; a set contains strings"`
+	Required bool                  `json:"required,omitempty" doc:"true: a call without it is refused"`
 }
 
 // Application is a downstream system that agents call.
@@ -35,4 +46,7 @@ type Application struct {
 
 	SigningAlg     identity.SigningAlg `json:"signing_alg,omitempty" doc:"EdDSA or ES256: how its tokens are signed; absent in responses of the first release: EdDSA"`
 	SigningAlgFrom identity.Instant    `json:"signing_alg_from,omitempty" doc:"when signing_alg takes effect, if later than the change; verifiers may cache older keys for an hour"`
+
+	Addresses []string           `json:"addresses,omitempty" doc:"further URIs that resource and audience may name"`
+	Arguments []DeclaredArgument `json:"arguments,omitempty" doc:"the arguments of its tools that policies may read"`
 }

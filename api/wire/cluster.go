@@ -74,6 +74,8 @@ type APITokenRequest struct {
 	Roles     []identity.Role  `json:"roles"`
 	Agents    []string         `json:"agents,omitempty" doc:"for role runtime: the agents it may run, or *"`
 	ExpiresAt identity.Instant `json:"expires_at,omitempty" doc:"absent: never"`
+
+	Applications []string `json:"applications,omitempty" since:"2" doc:"for role gateway: the applications that it guards"`
 }
 
 // APIToken is an operator's or a runtime's access.
@@ -87,6 +89,8 @@ type APIToken struct {
 	ExpiresAt identity.Instant `json:"expires_at,omitempty" doc:"absent: never"`
 	Token     string           `json:"token,omitempty" doc:"shown once, in the response to the create"`
 	Hint      string           `json:"hint,omitempty" doc:"if the response to a create has no token: why, and what to do"`
+
+	Applications []string `json:"applications,omitempty" doc:"the applications that role gateway guards"`
 }
 
 // DrainRequest says whether a node is to drain.

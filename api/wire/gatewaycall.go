@@ -9,6 +9,12 @@ import (
 // MaxCallArguments bounds GatewayCall.Arguments, in bytes.
 const MaxCallArguments = 1 << 20
 
+// MaxCallBytes bounds a whole GatewayCall as JSON.
+const MaxCallBytes = 2 << 20
+
+// CallDecisionsPath is the route that takes a GatewayCall.
+const CallDecisionsPath = "/api/v1/calls/decisions"
+
 // GatewayCall asks a node to decide one call, and to record the decision.
 type GatewayCall struct {
 	ID            string `json:"id" doc:"unique per call; it becomes the request id of the call's records"`

@@ -41,6 +41,7 @@ type SimulatedTool struct {
 	ApplicationID string `json:"application_id" doc:"application id or audience URI"`
 	RequiredScope string `json:"required_scope,omitempty"`
 	ArgumentsHash string `json:"arguments_hash,omitempty" doc:"SHA-256 of the arguments in hexadecimal"`
+	Arguments     string `json:"arguments,omitempty" doc:"the text of a JSON object; required for a tool with declared arguments"`
 }
 
 // Simulation says what would come of a request, by the code that decides on real ones. Nothing is minted, changed or
