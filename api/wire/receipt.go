@@ -2,13 +2,19 @@ package wire
 
 import "github.com/deputy-id/deputy/identity"
 
+// MaxReceiptGateways bounds Receipt.Gateways. The totals cover all gateways.
+const MaxReceiptGateways = 100
+
 // Receipt reports the effect of a stop at the gateways. It contains only what is certain.
 type Receipt struct {
 	Complete     bool             `json:"complete" doc:"true: every gateway has acknowledged the stop, or its lease has expired"`
 	NoCallsAfter identity.Instant `json:"no_calls_after,omitempty" doc:"no gateway accepts a new call after this time; a gateway that has not acknowledged may still send a call that it checked before a pause"`
 	CallCounts
-	Gateways []FencedGateway `json:"gateways"`
-	Summary  string          `json:"summary" doc:"the receipt in words"`
+	Acknowledged int             `json:"acknowledged" doc:"number of gateways in state fenced"`
+	Expired      int             `json:"expired" doc:"number of gateways in state lease-expired"`
+	Waiting      int             `json:"waiting" doc:"number of gateways in state waiting"`
+	Gateways     []FencedGateway `json:"gateways" doc:"at most 100, in this order: waiting, with calls, lease expired (latest first), others"`
+	Summary      string          `json:"summary" doc:"the receipt in words"`
 }
 
 // FencedGateway is one gateway's part in a receipt.
