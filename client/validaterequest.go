@@ -50,6 +50,10 @@ func (v *Validator) ValidateRequest(r *http.Request) (*Claims, error) {
 
 // ValidateShown is ValidateRequest for what it has read already.
 func (v *Validator) ValidateShown(ctx context.Context, shown Shown) (*Claims, error) {
+	return v.validateShown(ctx, v.audience, shown)
+}
+
+func (v *Validator) validateShown(ctx context.Context, audience string, shown Shown) (*Claims, error) {
 	bearer, dpop := strings.EqualFold(shown.Scheme, schemeBearer), strings.EqualFold(shown.Scheme, schemeDPoP)
 	switch {
 	case !bearer && !dpop:
@@ -57,7 +61,7 @@ func (v *Validator) ValidateShown(ctx context.Context, shown Shown) (*Claims, er
 	case shown.Token == "":
 		return nil, missing("the Authorization header holds no token")
 	}
-	return v.validate(ctx, shown.Token, func(c *Claims) error {
+	return v.validate(ctx, audience, shown.Token, func(c *Claims) error {
 		switch bound := c.Confirmation != ""; {
 		case bound && !dpop:
 			return unproved(c, "it is bound to a key, and was shown as if it were not")

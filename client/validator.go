@@ -83,6 +83,7 @@ type Validator struct {
 	verifier *tokens.Verifier
 	texts    sync.Pool // of *[]byte, for tokens
 	running  atomic.Bool
+	gateway  *GatewayValidator // nil unless this validator is part of one
 
 	lease atomic.Pointer[lease] // never nil
 
@@ -91,6 +92,8 @@ type Validator struct {
 	moved     chan struct{}      // closed when at moves, or the lease changes
 	following string             // address of the node whose stream is read; "" none
 	hangUp    context.CancelFunc // ends that stream
+	node      int                // position of that stream's node among the addresses, also while the stream opens
+	loaded    int                // number of snapshot events so far
 	streamErr error              // why there is no stream, or was none before
 	leaseErr  error              // why the last question for a lease was in vain
 }
@@ -110,6 +113,10 @@ func NewValidator(o ValidatorOptions) (*Validator, error) {
 	case o.Credentials != nil && o.Credentials.Secret == "":
 		return nil, errors.New("ValidatorOptions.Credentials lack a secret: an application follows revocations with that, not with a key")
 	}
+	return newValidator(o)
+}
+
+func newValidator(o ValidatorOptions) (*Validator, error) {
 	v := &Validator{
 		client: o.Client, who: o.Credentials, audience: o.Audience, logger: o.Logger, wall: o.Now, boot: o.Boot,
 		set: revocation.NewSet(), moved: make(chan struct{}), at: position{hashed: true},
@@ -146,7 +153,7 @@ func NewValidator(o ValidatorOptions) (*Validator, error) {
 // ValidateRequest. It waits only where the token names a key that is unknown, until the keys have been asked
 // for or ctx ends.
 func (v *Validator) Validate(ctx context.Context, token string) (*Claims, error) {
-	return v.validate(ctx, token, func(c *Claims) error {
+	return v.validate(ctx, v.audience, token, func(c *Claims) error {
 		if c.Confirmation != "" {
 			return unproved(c, "it is bound to a key, whose possession was not shown")
 		}
@@ -155,14 +162,14 @@ func (v *Validator) Validate(ctx context.Context, token string) (*Claims, error)
 }
 
 // validate checks the token, what is asked of it besides, and last the lease.
-func (v *Validator) validate(ctx context.Context, token string, also func(*Claims) error) (*Claims, error) {
+func (v *Validator) validate(ctx context.Context, audience, token string, also func(*Claims) error) (*Claims, error) {
 	held := v.lease.Load() // noted first: one that is won meanwhile does not cover the earlier checks
 	claims, err := v.authentic(ctx, token)
 	if err != nil {
 		return nil, err
 	}
-	if !claims.HasAudience(v.audience) {
-		return nil, &TokenError{Reason: ReasonAudience, Detail: "it is not meant for " + v.audience, Claims: claims}
+	if !claims.HasAudience(audience) {
+		return nil, &TokenError{Reason: ReasonAudience, Detail: "it is not meant for " + audience, Claims: claims}
 	}
 	if err := also(claims); err != nil {
 		return nil, err
@@ -265,12 +272,13 @@ func (v *Validator) Ready(ctx context.Context) error {
 		v.mu.Lock()
 		moved := v.moved
 		v.mu.Unlock()
+		keys := v.keys.next()
 		if v.State().Fresh {
 			return nil
 		}
 		select {
 		case <-moved:
-		case <-v.keys.next():
+		case <-keys:
 		case <-ctx.Done():
 			return v.notFresh()
 		}

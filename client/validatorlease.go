@@ -1,10 +1,10 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -37,19 +37,14 @@ func (v *Validator) remaining() time.Duration { return max(0, v.lease.Load().unt
 
 // renew asks for leases until ctx ends.
 func (v *Validator) renew(ctx context.Context) {
-	defer v.forfeit(errors.New("it does not run any more"))
 	first, failed := 0, 0 // the node that answered last; questions in a row that were in vain
 	for ctx.Err() == nil {
 		granted, node, err := v.question(ctx, first)
 		if err == nil {
 			first = node
-			err = v.take(ctx, granted)
+			err = v.take(ctx, granted, maxQuestion)
 		}
-		v.mu.Lock()
-		if v.leaseErr = err; err == nil {
-			v.wake()
-		}
-		v.mu.Unlock()
+		v.noteRenewal(err)
 		wait := granted.valid / leaseQuestions
 		failed++
 		if err == nil {
@@ -64,18 +59,27 @@ func (v *Validator) renew(ctx context.Context) {
 	}
 }
 
+// noteRenewal publishes the result of a request for a lease.
+func (v *Validator) noteRenewal(err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.leaseErr = err; err == nil {
+		v.wake()
+	}
+}
+
 // grantedLease is a node's answer.
 type grantedLease struct {
-	wire.ValidatorLease
-	valid time.Duration
-	until time.Duration // boot time
+	wire.GatewayLease // other validators receive only its ValidatorLease
+	valid             time.Duration
+	until             time.Duration // boot time
 }
 
 // question asks one node after the other, from first on, and returns the answer and the number of the node that gave it.
 func (v *Validator) question(ctx context.Context, first int) (granted grantedLease, node int, err error) {
 	for i := range v.client.addresses {
 		node = (first + i) % len(v.client.addresses)
-		granted, err = v.ask(ctx, v.client.addresses[node])
+		granted, err = v.ask(ctx, v.client.addresses[node], leasePath+"?seen="+strconv.FormatUint(v.index(), 10), nil)
 		if err == nil || ctx.Err() != nil {
 			break
 		}
@@ -83,17 +87,21 @@ func (v *Validator) question(ctx context.Context, first int) (granted grantedLea
 	return granted, node, err
 }
 
-// ask asks one node. A node that does not answer must not use up the time in which another could.
-func (v *Validator) ask(ctx context.Context, address *url.URL) (granted grantedLease, err error) {
+// ask asks one node, by POST if there is a body. A node that does not answer must not use up the time in which another could.
+func (v *Validator) ask(ctx context.Context, address *url.URL, path string, body []byte) (granted grantedLease, err error) {
 	patience := maxQuestion
 	if left := v.remaining(); left > 0 {
 		patience = min(max(left/2, 5*minQuestion), maxQuestion)
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String()+leasePath+"?seen="+strconv.FormatUint(v.index(), 10), nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String()+path, bytes.NewReader(body))
 	if err != nil {
 		return granted, err
+	}
+	if body != nil {
+		request.Method = http.MethodPost
+		request.Header.Set("Content-Type", "application/json")
 	}
 	v.client.sign(request, v.who)
 	request.Header.Del(wire.HeaderIndex) // the answer reports how far one must be
@@ -106,7 +114,7 @@ func (v *Validator) ask(ctx context.Context, address *url.URL) (granted grantedL
 		return granted, fmt.Errorf("%s did not answer: %w", address, cause(err))
 	}
 	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, wire.MaxBodyBytes))
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxDocument))
 	if err != nil {
 		return granted, fmt.Errorf("%s did not answer: %w", address, err)
 	}
@@ -116,7 +124,7 @@ func (v *Validator) ask(ctx context.Context, address *url.URL) (granted grantedL
 	if response.Header.Get(wire.HeaderRequestID) != id {
 		return granted, fmt.Errorf("the answer of %s is to another question: something on the way keeps answers", address)
 	}
-	if err := json.Unmarshal(text, &granted.ValidatorLease); err != nil {
+	if err := json.Unmarshal(text, &granted.GatewayLease); err != nil {
 		return granted, fmt.Errorf("the answer of %s is not what a node sends: %w", address, err)
 	}
 	if behind := granted.Time.Sub(identity.InstantOf(v.wall())); behind > maxClockBehind {
@@ -129,12 +137,15 @@ func (v *Validator) ask(ctx context.Context, address *url.URL) (granted grantedL
 
 // take makes the lease this validator's once it has everything that the node named. Where the stream does not bring that
 // in time, it is the stream that is given up for another.
-func (v *Validator) take(ctx context.Context, granted grantedLease) error {
-	patience := time.NewTimer(min(granted.valid, maxQuestion))
+func (v *Validator) take(ctx context.Context, granted grantedLease, limit time.Duration) error {
+	patience := time.NewTimer(min(granted.valid, limit))
 	defer patience.Stop()
 	for {
 		v.mu.Lock()
 		if v.at.log == granted.Log && v.at.index >= granted.Index {
+			if v.gateway != nil {
+				v.gateway.install(&granted)
+			}
 			// Under the lock, so that a log that begins anew finds the lease and takes it back.
 			if granted.until > v.lease.Load().until {
 				v.lease.Store(&lease{until: granted.until})
@@ -142,7 +153,7 @@ func (v *Validator) take(ctx context.Context, granted grantedLease) error {
 			v.mu.Unlock()
 			return nil
 		}
-		moved, hangUp, at := v.moved, v.hangUp, v.at
+		moved, hangUp, at, loaded := v.moved, v.hangUp, v.at, v.loaded
 		v.mu.Unlock()
 		select {
 		case <-moved:
@@ -150,7 +161,10 @@ func (v *Validator) take(ctx context.Context, granted grantedLease) error {
 			return ctx.Err()
 		case <-patience.C:
 			// While a snapshot is on its way nothing moves; that is no reason to begin again.
-			if hangUp != nil && at.index > 0 {
+			v.mu.Lock()
+			loading := at.index == 0 || v.loaded > loaded
+			v.mu.Unlock()
+			if hangUp != nil && !loading {
 				hangUp()
 			}
 			return fmt.Errorf("the stream has not brought what is needed for a lease: it is at index %d of %d", at.index, granted.Index)

@@ -27,9 +27,15 @@ func (v *Validator) Run(ctx context.Context) error {
 		return errors.New("the validator runs already")
 	}
 	defer v.running.Store(false)
+	defer v.forfeit(errors.New("it does not run any more"))
+	v.node = int(v.client.preferred.Load())
+	renew := v.renew
+	if v.gateway != nil {
+		renew = v.gateway.renew
+	}
 	var all sync.WaitGroup
 	all.Go(func() { v.follow(ctx) })
-	all.Go(func() { v.renew(ctx) })
+	all.Go(func() { renew(ctx) })
 	all.Go(func() { v.keys.keep(ctx, v.index, v.logger) })
 	all.Go(func() { v.sweep(ctx) })
 	all.Wait()
@@ -39,13 +45,13 @@ func (v *Validator) Run(ctx context.Context) error {
 // follow reads one node's stream after the other.
 func (v *Validator) follow(ctx context.Context) {
 	var failed failures
-	for n := int(v.client.preferred.Load()); ctx.Err() == nil; n++ {
-		address := v.client.addresses[n%len(v.client.addresses)]
+	for ctx.Err() == nil {
 		stream, hangUp := context.WithCancel(ctx)
 		v.mu.Lock()
 		v.hangUp = hangUp
-		at := v.at
+		at, node := v.at, v.node
 		v.mu.Unlock()
+		address := v.client.addresses[node]
 		err := v.client.follow(stream, address, v.who, &at, func(e *RevocationEvent) error {
 			failed.received(e)
 			v.apply(address.String(), e, at)
@@ -54,11 +60,17 @@ func (v *Validator) follow(ctx context.Context) {
 		hangUp()
 		v.mu.Lock()
 		v.hangUp, v.following, v.streamErr = nil, "", err
+		if v.node == node { // otherwise a gateway has chosen the next node
+			v.node = (node + 1) % len(v.client.addresses)
+		}
 		v.mu.Unlock()
 		if ctx.Err() != nil {
 			return
 		}
 		wait := failed.pause(len(v.client.addresses), err)
+		if v.gateway != nil {
+			wait = min(wait, checkInEvery)
+		}
 		v.logger.Debug("the revocation stream ended", "node", address, "error", err, "again_in", wait)
 		if v.client.pause(ctx, wait) != nil {
 			return
@@ -72,6 +84,9 @@ func (v *Validator) apply(node string, e *RevocationEvent, at position) {
 		h := &e.Entries[i]
 		v.set.Add(revocation.Entry{Handle: h.Handle.Hidden(), Expires: h.ExpiresAt, Provisional: h.Provisional})
 	}
+	if v.gateway != nil {
+		v.gateway.received(e)
+	}
 	if !e.Before.IsZero() {
 		for range purgeRounds {
 			if v.set.Purge(e.Before) == 0 {
@@ -81,6 +96,9 @@ func (v *Validator) apply(node string, e *RevocationEvent, at position) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if e.Type == wire.EventSnapshot {
+		v.loaded++
+	}
 	if e.Type == wire.EventOpen {
 		v.following, v.streamErr = node, nil
 		if v.at.log != "" && v.at.log != at.log {
@@ -88,6 +106,9 @@ func (v *Validator) apply(node string, e *RevocationEvent, at position) {
 			// the keys of the old one may be worth nothing.
 			v.lease.Store(&lease{})
 			v.keys.forget()
+			if v.gateway != nil {
+				v.gateway.logChanged()
+			}
 		}
 	}
 	if v.at != at {
