@@ -145,6 +145,11 @@ var layers = []layer{
 		reason:    "a client is linked into other people's programs; it must not bring raft, a database or an HTTP server",
 	},
 	{
+		dir:       "gateway/uplink",
+		mayImport: []string{"identity", "api/wire", "client", "internal/metricset"},
+		reason:    "ending calls and acknowledging stops works the same for every protocol, so it knows none",
+	},
+	{
 		dir:       "node",
 		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api", "api/wire", "internal/privatefile"},
 		reason:    "the protocols between members implement the ports of api; they know neither its handlers nor the configuration file",
