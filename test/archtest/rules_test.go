@@ -41,6 +41,11 @@ var layers = []layer{
 		reason:    "a bubble of virtual time knows nothing of what is tested in it",
 	},
 	{
+		dir:       "internal/callrecord",
+		mayImport: []string{"identity"},
+		reason:    "gateways and nodes share the encoding of call records, so it depends on neither",
+	},
+	{
 		dir:       "revocation",
 		mayImport: []string{"identity"},
 		reason:    "the set knows handles and expiries; were it to know tokens or the log, neither could be tested or replaced without the other",
@@ -148,6 +153,11 @@ var layers = []layer{
 		dir:       "gateway/uplink",
 		mayImport: []string{"identity", "api/wire", "client", "internal/metricset"},
 		reason:    "ending calls and acknowledging stops works the same for every protocol, so it knows none",
+	},
+	{
+		dir:       "gateway/spool",
+		mayImport: []string{"identity", "api/wire", "client", "internal/callrecord", "internal/metricset", "internal/privatefile"},
+		reason:    "the spool stores and uploads decisions, and takes no part in them",
 	},
 	{
 		dir:       "node",
