@@ -50,6 +50,7 @@ type Facts struct {
 	Audience      []string             // CreateSession: the applications' URIs, and possibly the issuer
 	Tool          *Tool                // CallTool
 	ArgumentsHash string               // CallTool
+	Arguments     map[string]any       // CallTool: see Arguments.Values
 	Delegation    *identity.Delegation // Delegate
 }
 

@@ -14,6 +14,14 @@ type Tool struct {
 	RequiredScope string // "" where it needs none
 }
 
+// Arguments are the declared arguments of one call. Package policy/arguments reads them.
+type Arguments struct {
+	// Values has a string, bool, int64 or []string for each dotted name, and struct{} for each object on the way to one.
+	// A decimal is in ten-thousandths. Nil means unknown: a policy that reads a declared argument then forbids.
+	Values map[string]any
+	Fault  *identity.Error // the call does not match the declarations
+}
+
 // ToolRequest is everything that the decision about one tool call rests on: a session whose token was found to be good,
 // and the rest from one View.
 type ToolRequest struct {
@@ -23,6 +31,7 @@ type ToolRequest struct {
 	Principal     *identity.Principal // of the session; nil for an autonomous run
 	Tool          Tool
 	ArgumentsHash string // SHA-256 of the arguments in hexadecimal, "" where they are not known
+	Arguments     Arguments
 	SourceIP      netip.Addr
 	Applications  Applications
 
@@ -46,6 +55,7 @@ var toolRules = rules[*ToolRequest, *Decision]{
 	{"status", checkToolStatus},
 	{"application", checkToolApplication},
 	{"scopes", checkToolScope},
+	{"arguments", func(r *ToolRequest, _ *Decision) *identity.Error { return r.Arguments.Fault }},
 }
 
 func checkToolRequest(r *ToolRequest, _ *Decision) *identity.Error {
@@ -116,7 +126,7 @@ func (r *ToolRequest) facts(d *Decision) Facts {
 	s := r.Session
 	f := Facts{
 		Action: CallTool, Now: r.Now, Agent: r.Agent, User: r.Principal, Tool: &r.Tool, ArgumentsHash: r.ArgumentsHash,
-		Scopes: s.Scopes, Depth: int64(len(s.Chain)),
+		Scopes: s.Scopes, Depth: int64(len(s.Chain)), Arguments: r.Arguments.Values,
 		Reason: s.TriggerReason, SourceIP: r.SourceIP.Unmap(), Seconds: max(0, int64(s.Expires-r.Now)/1000),
 		Approved: r.Approval != nil && r.Approval.Covers(r.Agent.Name, ToolBinding(r), r.Now),
 	}

@@ -22,6 +22,7 @@ const (
 	kindAddress
 	kindTime // milliseconds since the epoch
 	kindEntity
+	kindDecimal // ten-thousandths
 )
 
 // attribute is where the facts have an attribute of the schema. Of the functions that read it there is the one that

@@ -31,6 +31,8 @@ type statement struct {
 	policy            *identity.Policy
 	tree              *ast.Policy     // once it was checked: see comparePeople
 	compiled          *cedargo.Policy // the same as Cedar evaluates it
+	arguments         argumentTypes
+	reach             reach
 	approval          bool
 	description, hint string
 }
@@ -76,6 +78,7 @@ func parse(p *identity.Policy) (statements []*statement, err error) {
 		notes, at := one.Annotations(), one.Position()
 		s.description, s.hint = string(notes[noteDescription]), string(notes[noteHint])
 		_, s.approval = notes[noteApproval]
+		s.flattenArguments()
 		for _, fault := range s.check(string(notes[noteApproval])) {
 			faults = append(faults, fmt.Sprintf("statement at line %d, column %d: %s", at.Line, at.Column, fault))
 		}
@@ -86,6 +89,7 @@ func parse(p *identity.Policy) (statements []*statement, err error) {
 	}
 	for _, s := range statements {
 		s.comparePeople()
+		s.reach = reachOfAll(s.clauses()...)
 	}
 	return statements, nil
 }
@@ -129,6 +133,8 @@ func (s *statement) check(approval string) (faults []string) {
 	switch {
 	case s.tree.Effect == ast.EffectPermit:
 		return []string{"a policy can only forbid; what is allowed follows from assignments, default scopes and delegations; to allow only some of it, write forbid … unless { … }"}
+	case s.arguments[""] != "":
+		return []string{"name one argument, as in context.arguments has amount && context.arguments.amount > 1000"}
 	case s.approval && approval != approvalRequired:
 		return []string{`@approval must be "required"`}
 	case s.approval && !slices.ContainsFunc(s.clauses(), readsApproval):
@@ -145,7 +151,7 @@ func (s *statement) check(approval string) (faults []string) {
 	if len(faults) > 0 {
 		return faults
 	}
-	return schemaFaults(known().validator.Policy("", s.tree))
+	return schemaFaults(s.arguments.validator().Policy("", s.tree))
 }
 
 func readsApproval(clause ast.IsNode) bool {
@@ -185,6 +191,9 @@ func checkEntity(n ast.IsNode) string {
 
 // checkHas refuses an attribute that the schema lacks. Cedar would evaluate the mistyped test to false.
 func checkHas(n ast.NodeTypeHas) string {
+	if _, ok := argumentAttribute(n.Value); ok {
+		return "" // see CheckDeclared
+	}
 	fault, names := "no entity has an attribute %q; %s", known().entityAttributes()
 	if isVariable(n.Arg, "context") {
 		fault, names = "the context has no attribute %q; %s", known().attributesOf("")

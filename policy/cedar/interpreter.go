@@ -123,6 +123,9 @@ func (a attribute) value(f *facts) types.Value {
 		return a.texts(f).value()
 	case kindAddress:
 		return a.address(f)
+	case kindDecimal:
+		value, _ := types.NewDecimal(a.long(f), -4) // every int64 fits
+		return value
 	case kindTime:
 		return types.NewDatetimeFromMillis(a.long(f))
 	default:

@@ -39,7 +39,7 @@ func reason(err error) string {
 // Parts of cedar-go's messages. If their wording changes, a message only loses its advice.
 var (
 	syntaxError = regexp.MustCompile(`<input>:(\d+):(\d+)(?: "(?:[^"\\]|\\.)*")?: (?:exact )?(.*)`)
-	noise       = regexp.MustCompile(` for Action::"\w+"|__cedar::internal::`) // all actions have the same context
+	noise       = regexp.MustCompile(` for Action::"\w+"|__cedar::internal::|\x00\w*`) // all actions have the same context; see also attributeName
 	quotedNames = regexp.MustCompile("`([^`]*)`(?:[^`]*`([^`]*)`)?")
 )
 
@@ -88,6 +88,8 @@ func withAdvice(message string) string {
 		advice = suggest(name, functions)
 	case has("is not a method"):
 		advice = suggest(name, methods)
+	case has("access to optional attribute") && strings.HasPrefix(name, argumentPrefix):
+		advice = fmt.Sprintf("test it first, as in context.arguments has %s && …", strings.TrimPrefix(name, argumentPrefix))
 	case has("access to optional attribute"):
 		advice = fmt.Sprintf("test it first, as in context has %s && …", name)
 	case has("access to tag"):

@@ -2,6 +2,7 @@ package cedar
 
 import (
 	"maps"
+	"strings"
 
 	"github.com/cedar-policy/cedar-go/types"
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
@@ -79,6 +80,9 @@ func (n *needs) add(expression ast.IsNode) {
 func (n *needs) name(name types.String) {
 	if a, ok := lookUp(contextAttributes, name); ok {
 		n.context[name] = a
+	}
+	if strings.HasPrefix(string(name), argumentPrefix) {
+		return
 	}
 	for t, attributes := range entityAttributes {
 		if a, ok := lookUp(attributes, name); ok {

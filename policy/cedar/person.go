@@ -194,6 +194,17 @@ func changeNodes(v reflect.Value, change func(ast.IsNode) ast.IsNode) {
 func lookUp(attributes map[types.String]attribute, name types.String) (attribute, bool) {
 	name, form := formOf(name)
 	a, ok := attributes[name]
+	if !ok {
+		if a, ok = argumentAttribute(name); form != nil && a.kind == kindTexts {
+			read := a.texts
+			a.texts = func(f *facts) (formed texts) {
+				for _, text := range read(f).list {
+					formed.list = append(formed.list, form(text))
+				}
+				return formed
+			}
+		}
+	}
 	if ok && form != nil && a.kind == kindText {
 		read := a.text
 		a.text = func(f *facts) string { return form(read(f)) }

@@ -257,7 +257,7 @@ func (s setting) has(n ast.NodeTypeHas) (predicate, bool) {
 	if !ok {
 		return predicate{}, false
 	}
-	a, known := attributes[n.Value]
+	a, known := lookUp(attributes, n.Value)
 	switch {
 	case !known:
 		return surely(false), true

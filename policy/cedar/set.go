@@ -167,6 +167,11 @@ func (r *rule) ask(f *facts, applications []*identity.Application) (forbids bool
 }
 
 func (r *rule) once(f *facts) (forbids bool, err error) {
+	if r.arguments != nil {
+		if err := r.checkArguments(f); err != nil {
+			return true, err
+		}
+	}
 	if !r.predicate.of(f) {
 		return false, nil
 	}

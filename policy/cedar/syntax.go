@@ -11,7 +11,7 @@ func (s *statement) clauses() []ast.IsNode {
 	for _, condition := range s.tree.Conditions {
 		body := condition.Body
 		if condition.Condition == ast.ConditionUnless {
-			body = ast.NodeTypeNot{UnaryNode: ast.UnaryNode{Arg: body}}
+			body = negated(body)
 		}
 		all = append(all, body)
 	}
@@ -81,4 +81,15 @@ func literalOf[T types.Value](n ast.IsNode) (T, bool) {
 	node, _ := n.(ast.NodeValue)
 	value, ok := node.Value.(T)
 	return value, ok
+}
+
+// namedIn returns the ids of the entity literals of one type.
+func namedIn(t types.EntityType, nodes ...ast.IsNode) (ids []string) {
+	for _, n := range nodes {
+		if uid, _ := literalOf[types.EntityUID](n); uid.Type == t {
+			ids = append(ids, string(uid.ID))
+		}
+		ids = append(ids, namedIn(t, children(n)...)...)
+	}
+	return ids
 }

@@ -48,6 +48,11 @@ const searchBudget = 1 << 20
 // changed; nil: none. The zero Object in after stands for a deletion: whoever makes the object again chooses all of it but its
 // name. Default scopes are left out: that a wider list allows more is what it is for.
 func (s *Set) Weakened(before, after Object) *identity.Policy {
+	if after.Application != nil {
+		if p := s.weakenedByArguments(before.Application, after.Application); p != nil {
+			return p
+		}
+	}
 	if after.Application != nil && after.Application.Audience != before.Application.Audience {
 		after = Object{} // others may take the audience, which is what a token is good for
 	}
@@ -259,6 +264,10 @@ func (c *comparison) reads(n ast.IsNode) (known, changed bool) {
 	case ast.NodeTypeAccess:
 		if known, changed, ok := c.readsAttribute(n); ok {
 			return known, changed
+		}
+	case ast.NodeTypeHas:
+		if isVariable(n.Arg, "context") {
+			return false, false // the request decides what is present
 		}
 	case ast.NodeTypeHasTag, ast.NodeTypeGetTag:
 		if c.subject != typeAgent {

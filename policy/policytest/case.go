@@ -10,6 +10,7 @@ import (
 
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/arguments"
 )
 
 // The actions of the schema.
@@ -54,6 +55,7 @@ type Tool struct {
 	Application   string `yaml:"application"`
 	RequiredScope string `yaml:"required_scope"`
 	ArgumentsHash string `yaml:"arguments_hash"`
+	Arguments     string `yaml:"arguments"` // the text of a JSON object
 }
 
 // Result is what came of one case.
@@ -237,6 +239,7 @@ func (c *Case) toolRequest(m *model, set policy.Policies) *policy.ToolRequest {
 		Tool:          policy.Tool{Name: c.Tool.Name, Application: c.Tool.Application, RequiredScope: c.Tool.RequiredScope},
 		ArgumentsHash: c.Tool.ArgumentsHash,
 	}
+	arguments.Fill(r, arguments.Text(c.Tool.Arguments))
 	if c.Approved {
 		r.Approval = c.approval(policy.ToolBinding(r))
 	}

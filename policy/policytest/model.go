@@ -27,7 +27,7 @@ func (f *File) model() (*model, error) {
 		}
 		app := &identity.Application{
 			Name: a.Name, Audience: cmp.Or(a.Audience, "urn:"+a.Name), Scopes: own, Tags: sorted(a.Tags),
-			Verification: cmp.Or(identity.Verification(a.Verification), identity.VerifyOnline),
+			Verification: cmp.Or(identity.Verification(a.Verification), identity.VerifyOnline), Arguments: a.Arguments,
 		}
 		if err := app.Validate(); err != nil {
 			return nil, fmt.Errorf("application %q: %w", a.Name, err)

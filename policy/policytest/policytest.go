@@ -52,6 +52,8 @@ type File struct {
 	Agents       []Agent       `yaml:"agents"`
 	Principals   []Principal   `yaml:"principals"`
 	Cases        []Case        `yaml:"cases"`
+
+	applications []*identity.Application
 }
 
 // Application is a downstream system.
@@ -61,6 +63,8 @@ type Application struct {
 	Scopes       []string `yaml:"scopes"`
 	Tags         []string `yaml:"tags"`
 	Verification string   `yaml:"verification"` // online where it is left out
+
+	Arguments []identity.Argument `yaml:"arguments"` // each with tool, name, type and required
 }
 
 // Agent is an agent.
@@ -113,6 +117,9 @@ func Parse(name string, data []byte) (*File, error) {
 	return file, nil
 }
 
+// Declared returns the applications of a parsed file, to check policies against their declared arguments.
+func (f *File) Declared() []*identity.Application { return f.applications }
+
 // check holds the file to itself, so that a mistyped name is not taken for a refusal.
 func (f *File) check() error {
 	if len(f.Cases) == 0 {
@@ -122,6 +129,7 @@ func (f *File) check() error {
 	if err != nil {
 		return err
 	}
+	f.applications = m.applications
 	for i := range f.Cases {
 		if err := f.Cases[i].check(m); err != nil {
 			return fmt.Errorf("line %d: case %q: %w", f.Cases[i].line, f.Cases[i].Name, err)

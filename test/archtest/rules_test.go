@@ -85,8 +85,13 @@ var layers = []layer{
 		reason:    "it implements the interface that policy declares, so that client and tokens do not link Cedar",
 	},
 	{
+		dir:       "policy/arguments",
+		mayImport: []string{"identity", "policy", "internal/strictjson"},
+		reason:    "it parses untrusted JSON for policy, which must not bring dependencies",
+	},
+	{
 		dir:       "policy/policytest",
-		mayImport: []string{"identity", "policy"},
+		mayImport: []string{"identity", "policy", "policy/arguments"},
 		reason:    "a file of cases is held to the engine from outside, so that nothing is decided for tests that is not decided for requests",
 	},
 	{
@@ -131,7 +136,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "api/decide",
-		mayImport: []string{"api", "api/wire", "audit", "identity", "policy", "policy/cedar", "tokens"},
+		mayImport: []string{"api", "api/wire", "audit", "identity", "policy", "policy/cedar", "policy/arguments", "tokens"},
 		reason:    reasonHandlers,
 	},
 	{
