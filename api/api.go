@@ -119,6 +119,7 @@ type API struct {
 	openapi    func() (description, error) // made when it is first asked for
 	calls      callPool
 	policies   cedar.Cache // as of the states that are being read
+	declaring  sync.Mutex  // held from a declarationCheck until its write is applied
 	Hits       hitCounter  // of policies, at this node
 }
 

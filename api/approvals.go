@@ -112,7 +112,7 @@ func AfterSpending(approval *identity.Approval, err error) error {
 const ApprovalsPath = "/api/v1/approvals"
 
 // MayAsk checks that the caller may ask in the agent's name: the agent itself, a runtime that may run it, or, of a tool call, the
-// application that is called, about agents that are assigned to it. Whether another agent is there it does not tell.
+// application that is called or its gateway, about agents that are assigned to it. Whether another agent is there it does not tell.
 func (c *Call) MayAsk(agent string, kind identity.ApprovalKind, application string) error {
 	switch {
 	case c.caller.Application != nil:
@@ -124,6 +124,10 @@ func (c *Call) MayAsk(agent string, kind identity.ApprovalKind, application stri
 			return identity.Errorf(identity.CodeForbidden, "application %q may ask about agents that are assigned to it only", own.Name)
 		}
 		return nil
+	case c.caller.Token != nil && kind == identity.ApprovalTool && c.caller.Token.MayGuard(application):
+		if found, ok := c.view.Agent(agent); ok && found.AssignedTo(application) {
+			return nil
+		}
 	case c.caller.Agent != nil && c.caller.Agent.Name != agent:
 		return identity.Errorf(identity.CodeForbidden, "agent %q can't ask for approvals of agent %q", c.caller.Agent.Name, agent)
 	}

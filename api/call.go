@@ -150,7 +150,7 @@ func (c caller) ID() string {
 
 // setID takes over a sane X-Request-Id, or makes one.
 func (c *Call) setID(now identity.Instant) {
-	if given := c.ctx.Request.Header.PeekCanonical(headerRequestID); len(given) > 0 && len(given) <= len(c.idBuffer) && saneID(given) && !holdsSecret(given) {
+	if given := c.ctx.Request.Header.PeekCanonical(headerRequestID); c.usableID(given) {
 		c.id = append(c.idBuffer[:0], given...)
 	} else {
 		// It need not be secret, only unlikely to come twice.
@@ -163,6 +163,20 @@ func (c *Call) setID(now identity.Instant) {
 		c.id = identity.AppendID(append(c.idBuffer[:0], identity.PrefixRequest...), now, entropy)
 	}
 	c.showID()
+}
+
+// AdoptID replaces the request's id with one from its body. It reports false if the id is not usable.
+func (c *Call) AdoptID(id string) bool {
+	if !c.usableID([]byte(id)) {
+		return false
+	}
+	c.id = append(c.idBuffer[:0], id...)
+	c.showID()
+	return true
+}
+
+func (c *Call) usableID(id []byte) bool {
+	return len(id) > 0 && len(id) <= len(c.idBuffer) && saneID(id) && !holdsSecret(id)
 }
 
 // showID says which request the answer belongs to. A route that echoes gives the caller's id back as it is, whatever it is

@@ -120,6 +120,13 @@ func (a *API) Commit(c *Call, cmd fsm.Command) (fsm.Result, error) {
 	cmd.Body = body
 	ctx, cancel := context.WithTimeout(context.Background(), writeDeadline)
 	defer cancel()
+	if check := a.declarationCheck(body); check != nil {
+		a.declaring.Lock()
+		defer a.declaring.Unlock()
+		if err := check(a.FSM.View()); err != nil {
+			return fsm.Result{}, err
+		}
+	}
 	result, err := a.Proposer.Propose(ctx, cmd)
 	if err != nil {
 		return result, err

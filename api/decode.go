@@ -29,10 +29,14 @@ type bodyReader struct {
 
 // readJSON calls read, which must consume one value, and converts the first error.
 func readJSON(data []byte, read func(bodyReader)) error {
+	return readNested(data, maxDepth, read)
+}
+
+func readNested(data []byte, depth int, read func(bodyReader)) error {
 	if strictjson.Blank(data) {
 		return identity.Errorf(identity.CodeInvalid, "the request has no body").WithHint("send a JSON object")
 	}
-	r := strictjson.Open(data, strictjson.Limits{Depth: maxDepth})
+	r := strictjson.Open(data, strictjson.Limits{Depth: depth})
 	read(bodyReader{Reader: r})
 	err := r.Close()
 	switch e, ok := errors.AsType[*strictjson.Error](err); {
@@ -48,6 +52,14 @@ func readJSON(data []byte, read func(bodyReader)) error {
 // decode reads a request body into a pointer to a wire type.
 func decode(data []byte, into any) error {
 	return readJSON(data, func(r bodyReader) { r.value(reflect.ValueOf(into).Elem(), false) })
+}
+
+// DeepBody is like Body, for a request that may nest to the given depth.
+func (c *Call) DeepBody(into any, depth int) error {
+	if err := c.WantMedia(ContentTypeJSON); err != nil {
+		return err
+	}
+	return readNested(c.ctx.PostBody(), depth, func(r bodyReader) { r.value(reflect.ValueOf(into).Elem(), false) })
 }
 
 // decodeOpen is like decode, but skips unknown fields.

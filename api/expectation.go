@@ -48,8 +48,8 @@ func (a *API) checkHeaders(c *Call) error {
 	if err := c.checkCoding(); err != nil {
 		return err
 	}
-	if c.ctx.Request.Header.ContentLength() > maxBody {
-		return tooLarge(maxBody)
+	if limit := bodyLimit(&c.ctx.Request.Header); c.ctx.Request.Header.ContentLength() > limit {
+		return tooLarge(limit)
 	}
 	if c.route.Request != nil {
 		if err := c.WantMedia(c.route.medias()...); err != nil {

@@ -40,7 +40,7 @@ func (a *API) Server() *HTTPServer {
 	s := &HTTPServer{conns: connections{open: map[net.Conn]*connection{}}}
 	s.http = &fasthttp.Server{
 		Handler:                       s.introduced(a.receive),
-		HeaderReceived:                hideBody, // see body.go
+		HeaderReceived:                configureRequest,
 		ExpectHandler:                 a.expectation,
 		ErrorHandler:                  s.refuse(a.refuseUnparsed),
 		ConnState:                     s.conns.track,

@@ -14,8 +14,23 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// maxBody bounds every request body.
+// maxBody bounds request bodies; bodyLimit has the exception.
 const maxBody = wire.MaxBodyBytes
+
+// bodyLimit leaves room for a gateway's call, whose arguments alone may be as large as another body.
+func bodyLimit(h *fasthttp.RequestHeader) int {
+	if bytes.HasSuffix(h.RequestURI(), []byte(wire.CallDecisionsPath)) { // the path of the issuer may come before it
+		return wire.MaxCallBytes
+	}
+	return maxBody
+}
+
+// configureRequest runs when a request's header has arrived.
+func configureRequest(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
+	config := hideBody(h)
+	config.MaxRequestBodySize = bodyLimit(h)
+	return config
+}
 
 // forwardedKey marks a request that another node forwarded; clients can't set user values.
 const forwardedKey = "deputy-forwarded"
@@ -194,7 +209,7 @@ func (a *API) refuseUnparsed(ctx *fasthttp.RequestCtx, err error) {
 	case errors.As(err, &small):
 		refusal = identity.Errorf(identity.CodeHeadersTooLarge, "the request's headers are larger than %d bytes", readBufferSize)
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
-		refusal = tooLarge(maxBody)
+		refusal = tooLarge(bodyLimit(&ctx.Request.Header))
 	case errors.As(err, &timeout) && timeout.Timeout():
 		refusal = identity.Errorf(identity.CodeRequestTimeout, "the request took too long to arrive")
 	}

@@ -22,6 +22,14 @@ func (a *API) supported(c *Call) error {
 	return nil
 }
 
+// RequireRouteFormat enforces Route.Since for a route that is not a write.
+func (c *Call) RequireRouteFormat() error {
+	if have := c.view.Format(); have < c.route.Since {
+		return fsm.UpgradeUnderWay(have, c.route.Since)
+	}
+	return nil
+}
+
 // needs returns the oldest format in which the route takes this request.
 func (c *Call) needs() fsm.Format {
 	need := c.route.Since

@@ -112,6 +112,18 @@ func (s *state) mayImportApplication(a *identity.Application, once onlyOnce) *id
 	if err := once.check("audience", a.Audience, false); err != nil {
 		return err
 	}
+	// Audiences of format 1 may share a key with each other, but never with an address.
+	keys := a.ResourceKeys()
+	if _, taken := once["address"+keys[0]]; taken {
+		return invalid("the backup holds address %.64q twice", keys[0])
+	}
+	once["resource"+keys[0]] = struct{}{}
+	for _, key := range keys[1:] {
+		_, taken := once["resource"+key]
+		if err := once.check("address", key, taken); err != nil {
+			return err
+		}
+	}
 	for scope := range a.Scopes.All() {
 		if err := once.check("scope", scope, false); err != nil {
 			return err

@@ -48,13 +48,13 @@ func sizeOfValue(v any) int {
 		return sizeOfPrincipal(v.Principal) + sizeOfList(v.Handles)
 	case *identity.Application:
 		return objectSize + len(v.Name) + len(v.Description) + len(v.Audience) + len(v.Scopes) + len(v.Verification) + len(v.SigningAlg) +
-			sizeOfList(v.Tags) + sizeOfCredentials(v.Credentials)
+			sizeOfList(v.Tags) + sizeOfList(v.Addresses) + sizeOfArguments(v.Arguments) + sizeOfCredentials(v.Credentials)
 	case *record:
 		return objectSize + len(v.agent.Value()) + len(v.scopes.Value()) + len(v.origin.Value()) + len(v.by.Value()) + len(v.principal) + len(v.reason)
 	case *DelegationChange:
 		return sizeOfDelegation(v.Delegation) + sizeOfList(v.Handles)
 	case *identity.APIToken:
-		return objectSize + len(v.ID) + len(v.Name) + len(v.Hash) + len(v.By) + sizeOfList(v.Roles) + sizeOfList(v.Agents)
+		return objectSize + len(v.ID) + len(v.Name) + len(v.Hash) + len(v.By) + sizeOfList(v.Roles) + sizeOfList(v.Agents) + sizeOfList(v.Applications)
 	case *identity.JoinToken:
 		return objectSize + len(v.ID) + len(v.Hash) + len(v.By) + len(v.UsedBy)
 	case *identity.Member:
@@ -126,4 +126,11 @@ func sizeOfList[T ~string | ~[]byte](list []T) int {
 		n += len(text)
 	}
 	return n
+}
+
+func sizeOfArguments(list []identity.Argument) (size int) {
+	for _, a := range list {
+		size += objectSize + len(a.Tool) + len(a.Name) + len(a.Type)
+	}
+	return size
 }

@@ -27,7 +27,7 @@ func (a *handlers) approvalRoutes() []api.Route {
 	}, api.Paging...)
 	return []api.Route{
 		{
-			Method: "POST", Path: path, Name: "requestApproval", Kind: api.KindWrite, Roles: api.Runtimes, Clients: true, Query: api.WriteQuery,
+			Method: "POST", Path: path, Name: "requestApproval", Kind: api.KindWrite, Roles: approvalAskers, Clients: true, Query: api.WriteQuery,
 			Request: wire.ApprovalRequest{}, Response: wire.Approval{}, Status: 201, Summary: "Request an approval, or get the existing one for the same request", Handler: a.createApproval,
 		},
 		{
@@ -48,7 +48,7 @@ func (a *handlers) approvalRoutes() []api.Route {
 			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Deny a request, or withdraw an unused approval", Handler: a.decideApproval(false),
 		},
 		{
-			Method: "POST", Path: path + "/{id}/consume", Name: "consumeApproval", Kind: api.KindWrite, Roles: api.Runtimes, Clients: true, Query: api.WriteQuery,
+			Method: "POST", Path: path + "/{id}/consume", Name: "consumeApproval", Kind: api.KindWrite, Roles: approvalAskers, Clients: true, Query: api.WriteQuery,
 			Request: wire.ApprovalUse{}, Response: wire.Approval{}, Status: 200, Summary: "Consume an approval", Handler: a.consumeApproval,
 		},
 	}
@@ -57,8 +57,9 @@ func (a *handlers) approvalRoutes() []api.Route {
 // Who may see approvals, and decide on them. A runtime sees those of the agents that it may run, and an agent its own.
 var (
 	approvers       = []identity.Role{identity.RoleApprover}
+	approvalAskers  = []identity.Role{identity.RoleRuntime, identity.RoleGateway}
 	approvalLists   = []identity.Role{identity.RoleApprover, identity.RoleAuditor, identity.RoleOperator}
-	approvalReaders = append(approvalLists[:len(approvalLists):len(approvalLists)], identity.RoleRuntime)
+	approvalReaders = append(approvalLists[:len(approvalLists):len(approvalLists)], approvalAskers...)
 )
 
 func (a *handlers) createApproval(c *api.Call) error {
@@ -217,6 +218,8 @@ func seesApproval(c *api.Call, x *identity.Approval) bool {
 		// Agents and applications may share a name, so the requester's name is not enough.
 		own := c.Caller().Application
 		return x.Kind == identity.ApprovalTool && (x.Application == own.Name || x.Application == own.Audience)
+	case x.Kind == identity.ApprovalTool && c.Caller().Token.MayGuard(x.Application):
+		return true
 	}
 	return api.RequireRole(c.Caller().Token, approvalLists) == nil || c.Caller().Token.MayRun(x.Agent)
 }

@@ -11,7 +11,7 @@ import (
 
 // decideApprovedTool goes on where a policy wants a human's yes to a tool call: with the one that the caller names, which
 // is used up before the call is allowed, or by asking for one. A yes that the caller does not name is left alone: a
-// question that only wants to know must not cost it.
+// question that only wants to know must not cost it. A gateway names none, because it forwards every allowed call.
 func (a *handlers) decideApprovedTool(c *api.Call, e *evaluation, r *policy.ToolRequest, first policy.Decision, refused *identity.Error, out *evaluated) (policy.Decision, *identity.Error, error) {
 	if why := whyNotAsked(c, e, r); why != "" {
 		return first, withMore(refused, "no approval was requested: "+why), nil
@@ -30,7 +30,7 @@ func (a *handlers) decideApprovedTool(c *api.Call, e *evaluation, r *policy.Tool
 	switch {
 	case answer.Status == identity.ApprovalDenied:
 		return first, api.ApprovalDenied(answer).WithPolicy(refused.Policy), nil
-	case answer.Status != identity.ApprovalApproved || answer.ID != e.approval:
+	case answer.Status != identity.ApprovalApproved || e.call == nil && answer.ID != e.approval:
 		out.asked = answer
 		more := c.WhyNotNamed(e.approval, r.Agent, binding)
 		if more == "" && answer.Status == identity.ApprovalApproved {

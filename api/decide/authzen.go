@@ -96,8 +96,15 @@ func (a *handlers) evaluateManyAccesses(c *api.Call) error {
 	return a.answerAccess(c, done, answer)
 }
 
-// answerAccess answers once all decisions are recorded, if this node may speak, and only then counts what policies said.
 func (a *handlers) answerAccess(c *api.Call, done []evaluated, answer any) error {
+	if err := a.finishEvaluations(c, done); err != nil {
+		return err
+	}
+	return c.Answer(fasthttp.StatusOK, answer)
+}
+
+// finishEvaluations waits for the records, checks the lease, and only then counts the policies' hits.
+func (a *handlers) finishEvaluations(c *api.Call, done []evaluated) error {
 	err := a.awaitEvaluations(c, done)
 	if err == nil {
 		err = a.RequireLease(c)
@@ -113,7 +120,7 @@ func (a *handlers) answerAccess(c *api.Call, done []evaluated, answer any) error
 			a.Hits.Note(&done[i].hits[j].diagnostics, done[i].hits[j].hit)
 		}
 	}
-	return c.Answer(fasthttp.StatusOK, answer)
+	return nil
 }
 
 // evaluateOneOfMany answers one of several questions: one that makes no sense is denied, and the others are answered

@@ -9,6 +9,7 @@ import (
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/arguments"
 )
 
 // evaluated is what came of it. The hits are counted once the answer goes out.
@@ -23,8 +24,9 @@ type evaluated struct {
 	approval    *identity.Approval
 	asked       *identity.Approval // what a human is asked, or has answered already
 
-	ticket audit.Ticket // of its record
-	queued bool
+	ticket   audit.Ticket // of its record
+	queued   bool
+	sequence uint64 // of the record, once it is written
 }
 
 type noted struct {
@@ -55,7 +57,11 @@ func (a *handlers) evaluate(c *api.Call, e *evaluation) (evaluated, error) {
 	if err != nil {
 		return out, err
 	}
-	out.conclude(c, refusal)
+	if e.call != nil {
+		out.concludeCall(e.call, refusal)
+	} else {
+		out.conclude(c, refusal)
+	}
 	return out, api.AfterSpending(out.approval, a.queueEvaluation(c, e, &out))
 }
 
@@ -100,7 +106,7 @@ func (a *handlers) decideAccess(c *api.Call, e *evaluation, application *identit
 		if err != nil {
 			return nil, err
 		}
-		if claims != nil && c.Caller().Application != nil && !slices.Contains(claims.Audience, application.Audience) {
+		if claims != nil && (c.Caller().Application != nil || e.call != nil) && !slices.Contains(claims.Audience, application.Audience) {
 			c.Audit.Reason, c.Audit.Claims, claims = "audience", claims, nil // for the record
 		}
 		if claims == nil {
@@ -108,12 +114,12 @@ func (a *handlers) decideAccess(c *api.Call, e *evaluation, application *identit
 		}
 		session := claims.Session()
 		out.session, out.real = session, true
-		if err := mayAskFor(c, session.Actor().Agent); err != nil {
+		if err := mayAskFor(c, e, session.Actor().Agent); err != nil {
 			return nil, err
 		}
 		return a.decideTool(c, e, application, session, out)
 	}
-	if err := mayAskFor(c, e.subject.ID); err != nil {
+	if err := mayAskFor(c, e, e.subject.ID); err != nil {
 		return nil, err
 	}
 	agent, ok := c.View().Agent(e.subject.ID)
@@ -134,9 +140,9 @@ func (a *handlers) decideAccess(c *api.Call, e *evaluation, application *identit
 	return a.decideTool(c, e, application, grant.Session(), out)
 }
 
-// mayAskFor checks that a runtime asks about the agents that it runs.
-func mayAskFor(c *api.Call, agent string) error {
-	if c.Caller().Application != nil || c.Caller().Token.Has(identity.RoleAuditor) || c.Caller().Token.MayRun(agent) {
+// mayAskFor checks that a runtime asks about the agents that it runs. A gateway is limited by application instead.
+func mayAskFor(c *api.Call, e *evaluation, agent string) error {
+	if e.call != nil || c.Caller().Application != nil || c.Caller().Token.Has(identity.RoleAuditor) || c.Caller().Token.MayRun(agent) {
 		return nil
 	}
 	return api.MayNotRun(c.Caller().Token, agent)
@@ -186,6 +192,7 @@ func (a *handlers) decideTool(c *api.Call, e *evaluation, application *identity.
 	}
 	r.Tool = policy.Tool{Name: e.tool, Application: application.Name, RequiredScope: e.requiredScope}
 	r.ArgumentsHash, r.SourceIP = e.argumentsHash, e.source
+	r.Arguments = arguments.Read(application, e.tool, e.content())
 	decision, err := a.Policy.DecideTool(r)
 	refusal, err = refusalOf(err)
 	if refusal != nil && refusal.Code == identity.CodeApprovalRequired && e.alone {

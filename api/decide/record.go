@@ -44,6 +44,9 @@ func (a *handlers) queueEvaluation(c *api.Call, e *evaluation, out *evaluated) e
 	if out.approval != nil {
 		r.Approval = out.approval.ID
 	}
+	if e.call != nil {
+		fillCall(r, e.call, out)
+	}
 	ticket, err := a.Audit.Queue(context.Background(), r)
 	if err != nil {
 		return a.Unrecorded(c, err)
@@ -77,7 +80,8 @@ func (a *handlers) awaitEvaluations(c *api.Call, done []evaluated) error {
 		if !done[i].queued {
 			continue // an operator wants answers in any case
 		}
-		if _, err := done[i].ticket.Wait(context.Background()); err != nil {
+		var err error
+		if done[i].sequence, err = done[i].ticket.Wait(context.Background()); err != nil {
 			if err := a.Unrecorded(c, err); err != nil {
 				return err
 			}

@@ -19,7 +19,7 @@ import (
 const replayTime = 3 * time.Second
 
 // replayedKinds are what policies have decided, and what stands for it.
-var replayedKinds = []audit.Kind{audit.KindMint, audit.KindExchange, audit.KindEvaluate, audit.KindTool, audit.KindAdmin}
+var replayedKinds = []audit.Kind{audit.KindMint, audit.KindExchange, audit.KindEvaluate, audit.KindProxy, audit.KindTool, audit.KindAdmin}
 
 // replay is a question about what was decided, and its answer as far as it has come.
 type replay struct {

@@ -24,6 +24,7 @@ var (
 	isElsewhere  = skipped{"decided-elsewhere", "an enforcement point has decided by itself, and asked no policy"}
 	noDelegation = skipped{"not-recorded", "the trail does not record what was to be lent"}
 	noParent     = skipped{"not-recorded", "the trail does not record what the parent session had"}
+	noArguments  = skipped{"not-recorded", "a policy reads the call's arguments, and the trail records only their hash"}
 	noScopes     = skipped{"not-recorded", "the trail does not record which scopes the delegation had"}
 )
 
@@ -45,7 +46,7 @@ func (r *replay) again(e *audit.Entry) (decision, skipped) {
 	switch e.Kind {
 	case audit.KindAdmin:
 		return r.delegation(e)
-	case audit.KindEvaluate:
+	case audit.KindEvaluate, audit.KindProxy:
 		return r.evaluation(e)
 	}
 	return r.session(e)
@@ -168,6 +169,9 @@ func (r *replay) evaluation(e *audit.Entry) (decision, skipped) {
 	agent, ok := r.c.View().Agent(e.Agent)
 	if !ok {
 		return nil, gone("agent")
+	}
+	if r.present.ReadsArguments(application, e.Tool) || r.drafted.ReadsArguments(application, e.Tool) {
+		return nil, noArguments
 	}
 	tool := &policy.ToolRequest{
 		Agent: agent, SourceIP: e.SourceIP, ArgumentsHash: e.ArgumentsHash,

@@ -35,9 +35,10 @@ type evaluation struct {
 	argumentsHash string
 	arguments     string // that the hash is of, where the caller sent them
 	source        netip.Addr
-	approval      string          // id of the approval that the caller holds for this call
-	unknown       *identity.Error // it is about nothing that Deputy knows, and why
-	alone         bool            // no other question is in the request: it may cost a human's time, and their yes
+	approval      string            // id of the approval that the caller holds for this call
+	unknown       *identity.Error   // it is about nothing that Deputy knows, and why
+	alone         bool              // no other question is in the request: it may cost a human's time, and their yes
+	call          *wire.GatewayCall // nil unless a gateway asks
 }
 
 // about is the action as policies name it.

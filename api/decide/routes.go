@@ -15,7 +15,7 @@ func Routes(frame *api.API) ([]api.Route, error) {
 	return (&handlers{API: frame}).routes(), nil
 }
 
-// A gateway that starts sessions for agents also stands in front of what they call, so role runtime may ask about the
+// A runtime that starts sessions for agents may also stand in front of what they call, so role runtime may ask about the
 // agents of its token.
 func (a *handlers) routes() []api.Route {
 	deciders := []identity.Role{identity.RoleRuntime, identity.RoleAuditor}
@@ -37,6 +37,11 @@ func (a *handlers) routes() []api.Route {
 			Method: "POST", Path: evaluationsPath, Name: "evaluateManyAccesses", Kind: api.KindMint, Echoes: true, Roles: deciders,
 			Request: wire.AccessEvaluations{}, Response: wire.AccessDecisions{}, Status: 200,
 			Summary: "Evaluate up to 100 access requests at once", Handler: a.evaluateManyAccesses,
+		},
+		{
+			Method: "POST", Path: wire.CallDecisionsPath, Name: "decideCall", Kind: api.KindMint, Roles: []identity.Role{identity.RoleGateway}, Since: 2,
+			Request: wire.GatewayCall{}, Response: wire.GatewayDecision{}, Status: 200,
+			Summary: "Decide and record a call that a gateway is about to forward", Handler: a.decideCall,
 		},
 		{
 			Method: "GET", Path: "/.well-known/authzen-configuration", Name: "decisionPoint", Kind: api.KindPublic, Echoes: true, Open: true, Response: wire.DecisionPoint{}, Status: 200,

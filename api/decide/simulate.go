@@ -12,6 +12,7 @@ import (
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/policy"
+	"github.com/deputy-id/deputy/policy/arguments"
 	"github.com/deputy-id/deputy/policy/cedar"
 )
 
@@ -126,6 +127,9 @@ func (a *handlers) drafted(c *api.Call, drafts []wire.PolicyRequest) (*cedar.Set
 	others := make([]*identity.Policy, 0, len(drafts))
 	for i := range drafts {
 		p, err := api.PolicyOf(&drafts[i])
+		if err == nil {
+			err = api.CheckDeclared(c.View(), &p)
+		}
 		if err != nil {
 			e := *api.AsError(err)
 			e.Fields = slices.Clone(e.Fields)
@@ -311,6 +315,10 @@ func (a *handlers) simulateTool(c *api.Call, s *simulation) (*policy.Explanation
 		Now: c.Now(), Session: x.Session, Agent: c.Session.Request.Agent, Principal: c.Session.Request.Principal, SourceIP: c.Source(),
 		Tool:          policy.Tool{Name: s.Tool.Name, Application: s.Tool.ApplicationID, RequiredScope: s.Tool.RequiredScope},
 		ArgumentsHash: s.Tool.ArgumentsHash, Applications: c.View(), Policies: policies,
+	}
+	arguments.Fill(r, arguments.Text(s.Tool.Arguments))
+	if r.ArgumentsHash == "" && s.Tool.Arguments != "" {
+		r.ArgumentsHash = identity.HashArguments(s.Tool.Arguments)
 	}
 	if s.Approved {
 		r.Approval = approvalOf(s.AgentID, policy.ToolBinding(r), c.Now())

@@ -12,11 +12,11 @@ import (
 
 func (a *app) apiTokenCommand() *cobra.Command {
 	r := resource{app: a, path: "api-token", noun: "API token", idName: "ID", sample: "tok_01ks8n1x5b5e5fh2wwt0rrnq7a"}
-	return group(&cobra.Command{Use: "api-token", Aliases: []string{"api-tokens"}, Short: "Manage the API tokens of operators and runtimes"},
+	return group(&cobra.Command{Use: "api-token", Aliases: []string{"api-tokens"}, Short: "Manage the API tokens of operators, runtimes and gateways"},
 		a.apiTokenCreate(r), a.apiTokenDelete(r),
 		r.list("List API tokens without their secrets", "", func(in *input) (any, error) {
-			return list(in, in.client.APITokens, "ID NAME ROLES AGENTS CREATED BY EXPIRES", func(s *sheet, t *wire.APIToken) {
-				s.row(t.ID, t.Name, joined(t.Roles), brief(joined(t.Agents)), s.when(t.CreatedAt), t.CreatedBy, s.when(t.ExpiresAt))
+			return list(in, in.client.APITokens, "ID NAME ROLES AGENTS CREATED BY EXPIRES APPLICATIONS", func(s *sheet, t *wire.APIToken) {
+				s.row(t.ID, t.Name, joined(t.Roles), brief(joined(t.Agents)), s.when(t.CreatedAt), t.CreatedBy, s.when(t.ExpiresAt), brief(joined(t.Applications)))
 			})
 		}),
 	)
@@ -36,14 +36,15 @@ func (a *app) apiTokenForm() *form {
 		r.ExpiresAt = a.expiry(expiresIn)
 		return nil
 	}}
-	f.flag(&roles, "role", "admin, operator, provisioner, runtime, approver or auditor (repeatable)", asStrings(identity.Roles())...)
+	f.flag(&roles, "role", "admin, operator, provisioner, runtime, approver, auditor or gateway (repeatable)", asStrings(identity.Roles())...)
 	f.flag((*names)(&r.Agents), "agent", "agent that the role runtime may run, or * for all (repeatable)")
+	f.flag((*names)(&r.Applications), "application", "application that the role gateway guards (repeatable)")
 	f.flag(inSeconds(&expiresIn), "expires-in", expiresInUsage)
 	return f
 }
 
 func (a *app) apiTokenCreate(r resource) *cobra.Command {
-	const examples = "--role provisioner --expires-in 720h\n--role runtime --agent inbox-assistant"
+	const examples = "--role provisioner --expires-in 720h\n--role runtime --agent inbox-assistant\n--role gateway --application files,crm"
 	r.idName, r.sample = "NAME", "ci"
 	return r.create("create", "Create an API token and show it once", examples, a.apiTokenForm(), func(in *input) (any, error) {
 		token, err := in.client.CreateAPIToken(in.ctx, in.body)
@@ -52,6 +53,7 @@ func (a *app) apiTokenCreate(r resource) *cobra.Command {
 			s.field("Name", token.Name)
 			s.field("Roles", joined(token.Roles))
 			s.field("Agents", joined(token.Agents))
+			s.field("Applications", joined(token.Applications))
 			s.field("Expires", s.when(token.ExpiresAt))
 			s.secret("Token", token.Token, token.Hint)
 		}}, err

@@ -52,6 +52,9 @@ func applicationForm() *form {
 	f := &form{request: r, name: &r.Name}
 	f.field("description", &r.Description, "description", "description of the application")
 	f.field("audience", &r.Audience, "audience", "audience of its tokens: an absolute URI such as https://company.zendesk.com")
+	f.field("addresses", (*names)(&r.Addresses), "address", "another URI that clients request it by, such as its URL at a gateway (repeatable)")
+	f.field("arguments", (*declarations)(&r.Arguments), "argument",
+		"argument that policies may read; TYPE is string, bool, long, decimal or set, optionally with ,required (repeatable)")
 	f.field("scopes", &r.Scopes, "scope", "scope that the application owns (repeatable)")
 	f.field("tags", (*names)(&r.Tags), "tag", "tag for policies, such as production-write (repeatable)")
 	f.field("verification", (*string)(&r.Verification), "verification", "how the application verifies tokens: online or offline",
@@ -68,6 +71,8 @@ func (a *app) showApplication(p *wire.Application) error {
 		s.field("Name", p.ID)
 		s.field("Description", p.Description)
 		s.field("Audience", p.Audience)
+		s.field("Addresses", joined(p.Addresses))
+		s.field("Arguments", (*declarations)(&p.Arguments).String())
 		s.field("Scopes", string(p.Scopes))
 		s.field("Tags", joined(p.Tags))
 		s.field("Verification", string(p.Verification))

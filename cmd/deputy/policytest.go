@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -70,6 +71,7 @@ type testedCase struct {
 
 func (a *app) testPolicies(set *cedar.Set, paths []string) error {
 	cases, failed := []testedCase{}, 0
+	var applications []*identity.Application
 	for _, path := range paths {
 		text, err := a.readFile(path, policytest.MaxBytes)
 		if err != nil {
@@ -79,11 +81,17 @@ func (a *app) testPolicies(set *cedar.Set, paths []string) error {
 		if err != nil {
 			return err
 		}
+		applications = append(applications, file.Declared()...)
 		for _, r := range file.Run(set) {
 			cases = append(cases, testedCase{path, r.Line, r.Name, r.Passed, r.Want, r.Got})
 			if !r.Passed {
 				failed++
 			}
+		}
+	}
+	for _, p := range set.Policies() {
+		if err := cedar.CheckDeclared(p, slices.Values(applications)); err != nil && p.Mode != identity.PolicyOff {
+			return fmt.Errorf("checking the arguments of the applications in the test files: %w", err)
 		}
 	}
 	if a.output != formatTable {
@@ -145,6 +153,7 @@ again with the drafts. It reports the changed decisions by agent, scope and poli
 	flags.StringArrayVar(&r.Chain, "after", nil, "earlier agent in the chain (repeatable, in chain order)")
 	flags.StringVar(&f.tool.Name, "tool", "", "tool that the agent calls; requires --application")
 	flags.StringVar(&f.tool.ApplicationID, "application", "", "application that owns the tool")
+	flags.StringVar(&f.tool.Arguments, "arguments", "", "arguments of the tool call, as a JSON object")
 	flags.StringVar(&f.tool.RequiredScope, "required-scope", "", "scope that the tool requires")
 	flags.StringVar(&r.SourceIP, "source-ip", "", "source address of the request (default: unknown)")
 	flags.StringVar(&f.at, "time", "", "time of the request, in RFC 3339 (default: now)")

@@ -270,6 +270,9 @@ func (u *user) apiTokens() {
 			request.Agents = []string{u.name + "-inbox"}
 			request.ExpiresAt = identity.InstantOf(time.Now().Add(year * time.Second))
 		}
+		if role == identity.RoleGateway {
+			continue // the released version lacks it
+		}
 		made := ok(u.admin.CreateAPIToken(u.ctx, request))(u)
 		if role == identity.RoleRuntime {
 			alice := u.name + "-alice@example.com"
