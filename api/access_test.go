@@ -148,7 +148,7 @@ func (c *callers) passes(r *Route, who option) bool {
 	if r.Name == "checkRequest" {
 		who = c.throughProxy(who)
 	}
-	a := c.n.send(method, path, body, who)
+	a := c.n.send(method, path, body, who, with(wire.HeaderHandles, "hashed"))
 	require.NotEqual(c.n.t, 500, a.Status, "%s: %s", r.pattern(), a.Body)
 	var said struct {
 		wire.Problem

@@ -60,6 +60,7 @@ type Options struct {
 	OneTime     OneTime
 	RemoteKeys  RemoteKeys
 	Sessions    Sessions
+	Gateways    GatewayTracker
 	PolicyHits  PolicyHitsAsker
 	Audit       Auditor
 	Trail       Trail
@@ -95,7 +96,7 @@ func (o *Options) validate() error {
 		missing(o.Revocations == nil, "Revocations"), missing(o.Journal == nil, "Journal"), missing(o.Keys == nil, "Keys"),
 		missing(o.Freshness == nil, "Freshness"), missing(o.Cluster == nil, "Cluster"),
 		missing(o.Denials == nil, "Denials"), missing(o.OneTime == nil, "OneTime"), missing(o.RemoteKeys == nil, "RemoteKeys"), missing(o.Sessions == nil, "Sessions"),
-		missing(o.PolicyHits == nil, "PolicyHits"),
+		missing(o.PolicyHits == nil, "PolicyHits"), missing(o.Gateways == nil, "Gateways"),
 		missing(o.Audit == nil, "Audit"), missing(o.Trail == nil, "Trail"),
 	)
 }

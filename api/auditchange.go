@@ -51,6 +51,9 @@ func (c *Call) fillChange(r *audit.Record) {
 		r.Handles = append(r.Handles, string(h))
 	}
 	r.Detail = c.reasonOfChange()
+	if c.outcome.receipt != "" {
+		r.Detail = strings.TrimPrefix(r.Detail+"; receipt: "+c.outcome.receipt, "; ")
+	}
 	if c.outcome.status == fasthttp.StatusAccepted && r.Reason == "" {
 		r.Detail = strings.TrimSpace("kept until a majority is back; " + r.Detail)
 	}

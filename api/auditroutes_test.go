@@ -132,6 +132,10 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	patch("patchSettings", "/settings", `{"lease_milliseconds":5000}`, "admin patchSettings allowed settings")
 	pass := ok[wire.JoinToken](write("createJoinToken", "POST", "/cluster/join-tokens", nil, "cluster createJoinToken allowed cluster/join-tokens/jtk_*"), 201)
 	write("deleteJoinToken", "DELETE", "/cluster/join-tokens/"+pass.ID, nil, "cluster deleteJoinToken allowed cluster/join-tokens/jtk_*")
+	const instance = "0123456789abcdef"
+	write("registerGateway", "POST", "/gateways", wire.GatewayRegistration{Instance: instance, Name: "g1", Applications: []string{"gmail"}}, "admin registerGateway allowed gateways")
+	write("forgetGateway", "POST", "/gateways/"+instance+"/forget", nil, "admin forgetGateway allowed gateways/"+instance)
+	write("deregisterGateway", "DELETE", "/gateways/"+instance, nil, "admin deregisterGateway allowed gateways/"+instance)
 	write("finishUpgrade", "POST", "/cluster/finish-upgrade", nil, "cluster finishUpgrade allowed cluster/finish-upgrade")
 	write("rotateKey", "POST", "/cluster/members/n1/rotate-key", nil, "cluster rotateKey allowed cluster/members/n1")
 	write("rotateKeys", "POST", "/cluster/rotate-keys", nil, "cluster rotateKeys allowed cluster/rotate-keys")

@@ -110,6 +110,7 @@ type reply struct {
 	code    identity.Code
 	headers []header
 	body    []byte
+	receipt string // optional; only a cluster of format 2 has gateways
 }
 
 func (p *reply) encode() []byte {
@@ -125,6 +126,9 @@ func (p *reply) encode() []byte {
 	b = appendField(b, p.body)
 	if p.indexed {
 		b = binary.AppendUvarint(b, p.index)
+		if p.receipt != "" {
+			b = appendField(b, p.receipt)
+		}
 	}
 	return b
 }
@@ -156,6 +160,10 @@ func decodeReply(data []byte) (*reply, error) {
 	p := &reply{indexed: r.version(), status: int(r.uvarint()), decided: r.uvarint() == 1, code: identity.Code(r.field()), headers: r.headers(), body: r.field()}
 	if p.indexed {
 		p.index = r.uvarint()
+		if len(r.rest) > 0 {
+			p.receipt = string(r.field())
+			r.bad = r.bad || p.receipt == ""
+		}
 	} else { // from an older leader
 		p.index, _ = strconv.ParseUint(p.header(wire.HeaderIndex), 10, 64)
 	}

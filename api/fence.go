@@ -39,6 +39,7 @@ func (a *API) fence(c *Call) error {
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), c.command.wait.until)
 	defer cancel()
+	receipt := a.collectReceipt(ctx, c)
 	raised, err := a.Cluster.Fence(ctx, o.index, a.FSM.View().EntriesOf(o.handles))
 	progress := new(wire.Stop)
 	if answer, ok := o.body.(stopAnswer); ok {
@@ -56,7 +57,24 @@ func (a *API) fence(c *Call) error {
 		o.fence = fenceComplete
 	}
 	a.reportFence(progress, raised, err)
+	if receipt == nil || err != nil {
+		return nil
+	}
+	if progress.Receipt = <-receipt; progress.Receipt != nil && len(o.handles) > 0 {
+		o.receipt = progress.Receipt.Summary
+	}
 	return nil
+}
+
+// collectReceipt starts the gateways' fence, which ends with ctx at the latest. It returns nil if there are no gateways.
+func (a *API) collectReceipt(ctx context.Context, c *Call) <-chan *wire.Receipt {
+	if !a.FSM.View().HasGateways() { // a leader applies a write before its proposal returns
+		return nil
+	}
+	index, handles, before := c.outcome.index, c.outcome.handles, c.view // the goroutine may outlive the pooled call
+	receipt := make(chan *wire.Receipt, 1)
+	go func() { receipt <- a.Gateways.Collect(ctx, index, handles, before) }()
+	return receipt
 }
 
 // reportsProgress reports whether the route's response has the fields of wire.Stop.

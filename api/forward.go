@@ -194,7 +194,7 @@ func (a *API) forward(c *Call) error {
 	}
 	c.settled = true
 	o := &c.outcome
-	o.index, o.status, o.relayed = reply.index, reply.status, reply
+	o.index, o.status, o.relayed, o.receipt = reply.index, reply.status, reply, reply.receipt
 	if reply.status == fasthttp.StatusCreated {
 		o.created = strings.TrimPrefix(reply.header(fasthttp.HeaderLocation), c.mount())
 	}
@@ -244,7 +244,7 @@ func (a *API) ServeForwarded(ctx context.Context, request []byte) ([]byte, error
 // leaveReply hands the typed part of the result to ServeForwarded.
 func (c *Call) leaveReply() {
 	p := &c.origin.reply
-	p.index, p.decided = c.outcome.index, c.command.decided
+	p.index, p.decided, p.receipt = c.outcome.index, c.command.decided, c.outcome.receipt
 	if c.outcome.fence == fenceInterrupted && p.code == "" {
 		p.code = identity.CodeNoLeader
 	}

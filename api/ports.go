@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/proofs"
@@ -76,6 +77,18 @@ type Cluster interface {
 	Restore(ctx context.Context, by string, backup io.Reader, size int64) (fsm.BackupInfo, error)
 	// OpenMinting lets tokens be minted again after a restore or a recovery; it runs at the leader.
 	OpenMinting(ctx context.Context, by string) (index uint64, err error)
+}
+
+// GatewayTracker knows the leases and acknowledgements of gateway processes. See receipt.Tracker.
+type GatewayTracker interface {
+	// CheckIn records a check-in and a lease. The caller reads the lease's state afterwards.
+	CheckIn(instance, token string, in *wire.GatewayCheckIn, validFor time.Duration) (sequence uint64, err error)
+	// Requested returns the latest index that gateways should acknowledge, and a channel that closes when it increases.
+	Requested() (uint64, <-chan struct{})
+	// Collect waits until no gateway acts on the state before an applied index, or until ctx ends.
+	Collect(ctx context.Context, index uint64, handles []identity.Handle, before *fsm.View) *wire.Receipt
+	// List asks all members for the latest check-ins of a page of processes.
+	List(ctx context.Context, view *fsm.View, after string, limit int) []wire.Gateway
 }
 
 // RemoveOptions say how a node is removed.

@@ -23,8 +23,9 @@ type outcome struct {
 	body    any               // a wire type; nil: no body
 	created string            // path of the new object
 
-	fence  fenceState
-	denied *wire.Denied // how far this node's deny came before the commit
+	fence   fenceState
+	receipt string       // the summary of a stop's receipt, for the audit record
+	denied  *wire.Denied // how far this node's deny came before the commit
 
 	relayed *reply // the leader's response to a forwarded write, which the leader has encoded
 }

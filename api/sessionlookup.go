@@ -23,7 +23,7 @@ const maxAsking = 64
 func (a *API) AskSessions(c *Call, question func()) error {
 	who := c.QuotaKey()
 	if !a.Quotas.Gathering.Enter(who, maxAsking) {
-		return identity.Errorf(identity.CodeOverloaded, "too many questions about sessions are under way").
+		return identity.Errorf(identity.CodeOverloaded, "too many requests wait for answers from all nodes").
 			WithHint("try again in a second, or ask another node")
 	}
 	defer a.Quotas.Gathering.Leave(who)

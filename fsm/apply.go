@@ -211,6 +211,12 @@ func (s *state) dispatch(b Body) (any, *identity.Error) {
 		return value(s.decideApproval(b))
 	case ConsumeApproval:
 		return value(s.consumeApproval(b))
+	case RegisterGateway:
+		return nil, s.registerGateway(b)
+	case DeregisterGateway:
+		return nil, s.deregisterGateway(b)
+	case ForgetGateway:
+		return nil, s.forgetGateway(b)
 	default:
 		return nil, invalid("a %s is not allowed here", b.Type())
 	}

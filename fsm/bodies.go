@@ -290,6 +290,25 @@ type RetireKey struct {
 	KID string `codec:"k"`
 }
 
+// RegisterGateway adds a gateway process for the proposing API token, or revives a forgotten one. It retires those of Replaces
+// that it may replace, and ignores the others. Value: nil.
+type RegisterGateway struct {
+	Instance     string   `codec:"i"`
+	Name         string   `codec:"n"`
+	Applications []string `codec:"a,omitempty"`
+	Replaces     []string `codec:"r,omitempty"`
+}
+
+// DeregisterGateway retires a process of the proposing API token, which accepts no more calls. Value: nil.
+type DeregisterGateway struct {
+	Instance string `codec:"i"`
+}
+
+// ForgetGateway retires a process that may still hold a lease. Value: nil.
+type ForgetGateway struct {
+	Instance string `codec:"i"`
+}
+
 // DeleteJoinToken removes a join token, used or not. Value: *identity.JoinToken, as it was.
 type DeleteJoinToken struct {
 	ID string `codec:"i"`

@@ -58,6 +58,9 @@ func samples() []Command {
 		OpenMinting{},
 		SetFormat{Format: LatestFormat, Members: 3},
 		DeleteJoinToken{ID: "jtk_1"},
+		RegisterGateway{Instance: "b", Name: "g1", Applications: []string{"files"}, Replaces: []string{"a"}},
+		DeregisterGateway{Instance: "b"},
+		ForgetGateway{Instance: "b"},
 		TrustIssuer{identity.TrustedIssuer{ID: "iss_1", Issuer: "https://login.company.com", Clients: []string{"web"}, Domains: []string{"company.com"}, Keys: "{}"}},
 		DistrustIssuer{ID: "iss_1"},
 		PutPolicy{Policy: testPolicy("hops"), IfRevision: 2, IfAbsent: true},
@@ -120,7 +123,7 @@ func TestReleasedNumbersKeepTheirMeaning(t *testing.T) {
 		}
 		byFormat[k.since][typ] = k.name
 	}
-	require.Equal(t, map[Type]string{88: "delete-join-token"}, byFormat[2])
+	require.Equal(t, map[Type]string{88: "delete-join-token", 140: "register-gateway", 141: "deregister-gateway", 142: "forget-gateway"}, byFormat[2])
 	require.Equal(t, map[Type]string{
 		1: "batch", 2: "tick", 3: "purge", 4: "put-settings", 10: "create-agent", 11: "update-agent", 12: "set-agent-status",
 		13: "kill-agent", 14: "delete-agent", 20: "add-credential", 21: "remove-credential", 30: "create-principal",

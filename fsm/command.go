@@ -97,6 +97,9 @@ const (
 	TypeRequestApproval    Type = 130
 	TypeDecideApproval     Type = 131
 	TypeConsumeApproval    Type = 132
+	TypeRegisterGateway    Type = 140
+	TypeDeregisterGateway  Type = 141
+	TypeForgetGateway      Type = 142
 )
 
 // ignorable reports whether a node that does not know the command may skip it and still have the state of one

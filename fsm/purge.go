@@ -186,6 +186,9 @@ func expired[T any](t *tree[T], limit int, over func(T) bool) []T {
 }
 
 func (s *state) purgeSmall(done *Purged, budget *int) {
+	for _, t := range transientTables() {
+		t.purge(s, budget)
+	}
 	for _, t := range list[identity.JoinToken](s.rows(), tableJoinTokens, "", maxRows) {
 		if *budget > 0 && after(t.Expires, keepExpired) <= s.time {
 			s.remove(tableJoinTokens, t)

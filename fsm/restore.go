@@ -199,6 +199,11 @@ func (l *loader) record(r *frameReader, number section) error {
 	case sectionClientReceipts:
 		return readReceipt(r, s.clients)
 	default:
+		for _, t := range transientTables() {
+			if t.section == number {
+				return t.load(l, r)
+			}
+		}
 		return fmt.Errorf("%w: it has a section %d, which this build does not know", ErrSnapshotVersion, number)
 	}
 }

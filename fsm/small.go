@@ -56,7 +56,7 @@ func table(name string, indexes ...*memdb.IndexSchema) *memdb.TableSchema {
 }
 
 func newSmall() *memdb.MemDB {
-	db, err := memdb.NewMemDB(&memdb.DBSchema{Tables: map[string]*memdb.TableSchema{
+	tables := map[string]*memdb.TableSchema{
 		tableAPITokens: table(tableAPITokens,
 			index(indexID, func(t *identity.APIToken) string { return t.ID }),
 			index(indexHash, func(t *identity.APIToken) string { return string(t.Hash) })),
@@ -71,7 +71,11 @@ func newSmall() *memdb.MemDB {
 		tableIssuers: table(tableIssuers,
 			index(indexID, func(t *identity.TrustedIssuer) string { return t.ID }),
 			index(indexURL, func(t *identity.TrustedIssuer) string { return t.Issuer })),
-	}})
+	}
+	for _, t := range transientTables() {
+		tables[t.schema.Name] = t.schema
+	}
+	db, err := memdb.NewMemDB(&memdb.DBSchema{Tables: tables})
 	must(err)
 	return db
 }

@@ -56,6 +56,7 @@ const (
 	sectionTrustedIssuers
 	sectionPolicies
 	sectionApprovals
+	sectionGateways
 )
 
 // wireMeta is all of the state that is not in a table.
@@ -170,6 +171,9 @@ func (s *snapshot) write(dst io.Writer) error {
 	writeTable[identity.TrustedIssuer](w, sectionTrustedIssuers, v.small, tableIssuers)
 	v.writePolicies(w)
 	writeTree(w, sectionApprovals, treesOf(v).approvals, func(n named[*identity.Approval]) any { return n.value })
+	for _, t := range transientTables() {
+		t.write(w, v.small)
+	}
 	return w.end()
 }
 

@@ -179,6 +179,7 @@ func (s *state) view() *View {
 		forgotten: s.forgotten, lineage: s.lineage,
 		policiesRevision:  s.policiesRevision,
 		approvalsRevision: s.approvalsRevision,
+		applicationsSum:   s.applications.sum,
 		superseded:        make(chan struct{}),
 	}
 }

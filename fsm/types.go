@@ -63,6 +63,9 @@ var kinds = map[Type]kind{
 	TypeRequestApproval:    reads[RequestApproval]("request-approval", 1),
 	TypeDecideApproval:     reads[DecideApproval]("decide-approval", 1),
 	TypeConsumeApproval:    reads[ConsumeApproval]("consume-approval", 1),
+	TypeRegisterGateway:    reads[RegisterGateway]("register-gateway", 2),
+	TypeDeregisterGateway:  reads[DeregisterGateway]("deregister-gateway", 2),
+	TypeForgetGateway:      reads[ForgetGateway]("forget-gateway", 2),
 }
 
 // decodeBody reads the body of one type. The types that kinds lacks are unknown to this build.
@@ -231,6 +234,15 @@ func (DecideApproval) Type() Type { return TypeDecideApproval }
 // Type implements Body.
 func (ConsumeApproval) Type() Type { return TypeConsumeApproval }
 
+// Type implements Body.
+func (RegisterGateway) Type() Type { return TypeRegisterGateway }
+
+// Type implements Body.
+func (DeregisterGateway) Type() Type { return TypeDeregisterGateway }
+
+// Type implements Body.
+func (ForgetGateway) Type() Type { return TypeForgetGateway }
+
 func (Batch) sealed()              {}
 func (Tick) sealed()               {}
 func (Purge) sealed()              {}
@@ -280,3 +292,6 @@ func (DeletePolicy) sealed()       {}
 func (RequestApproval) sealed()    {}
 func (DecideApproval) sealed()     {}
 func (ConsumeApproval) sealed()    {}
+func (RegisterGateway) sealed()    {}
+func (DeregisterGateway) sealed()  {}
+func (ForgetGateway) sealed()      {}

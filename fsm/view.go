@@ -31,6 +31,7 @@ type View struct {
 
 	policiesRevision  uint64
 	approvalsRevision uint64
+	applicationsSum   uint64
 
 	trees          any // *viewTrees
 	agentsByName   face[*agentRow]

@@ -141,7 +141,7 @@ func isUrgent(b fsm.Body) bool {
 		return !b.Approve
 	case fsm.Revoke, fsm.KillAgent, fsm.KillPrincipal, fsm.WithdrawDelegation,
 		fsm.DeleteAgent, fsm.DeletePrincipal, fsm.DeleteApplication, fsm.DeleteAPIToken, fsm.RemoveCredential,
-		fsm.Tick, fsm.Purge,
+		fsm.Tick, fsm.Purge, fsm.DeregisterGateway, fsm.ForgetGateway,
 		fsm.BarMember, fsm.RemoveMember, fsm.DrainMember, fsm.UpdateMember,
 		fsm.PublishKey, fsm.RetireKey, fsm.RotateKey, fsm.RotateGossip, fsm.Recover:
 		return true

@@ -42,16 +42,19 @@ func (n *Node) newFences() *cluster.Fences {
 			_, err := n.cluster.Call(ctx, member, methodFence, payload)
 			return err
 		},
-		Latest: func(member string) (time.Duration, bool) {
-			term, leads := n.cluster.LeadsIn()
-			if !leads {
-				return 0, false
-			}
-			return n.grants.LatestIn(term, member)
-		},
-		Bound: n.leaseBound,
-		Now:   cluster.BootTime,
+		Latest: n.lastAsked,
+		Bound:  n.leaseBound,
+		Now:    cluster.BootTime,
 	})
+}
+
+// lastAsked returns when a member last requested a lease. It fails unless this node leads.
+func (n *Node) lastAsked(member string) (time.Duration, bool) {
+	term, leads := n.cluster.LeadsIn()
+	if !leads {
+		return 0, false
+	}
+	return n.grants.LatestIn(term, member)
 }
 
 // raise sends a fence to the named members, or to all where none is named. The change must be committed.

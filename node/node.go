@@ -23,6 +23,7 @@ import (
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/outbound"
+	"github.com/deputy-id/deputy/receipt"
 	"github.com/deputy-id/deputy/revocation"
 	"github.com/deputy-id/deputy/tokens"
 )
@@ -90,6 +91,7 @@ type Node struct {
 	disk      *diskReserve
 	sessions  *startedSessions
 	oneTime   *oneTime
+	gateways  *receipt.Tracker
 	audit     *auditTrail
 	gossip    gossipKeys
 	rekeying  gossipRotation
@@ -166,6 +168,7 @@ func (n *Node) openProtocols() (err error) {
 	n.fences = n.newFences()
 	n.o.Registerer.MustRegister(n.fences)
 	n.sessions, n.oneTime = n.newSessions(), n.newOneTime()
+	n.gateways = n.newGatewayTracker()
 	n.denials = newDenials(n.id, n.journal, n.cluster, n.o.Clock, n.leaseBound, n.logger, n.o.Registerer)
 	if n.pending, err = openPending(n.path("pending"), n.denials.deny, n.settlePending, n.logger); err != nil {
 		return err
@@ -182,7 +185,7 @@ func (n *Node) WithPorts(o api.Options) api.Options {
 	o.Revocations, o.Journal, o.Denials = n.revoked, n.journal, stops{n.denials, n.pending}
 	o.Freshness, o.Cluster, o.PolicyHits = n, n, n
 	o.Suspect = n.cluster.Suspect
-	o.OneTime, o.Sessions = n.oneTime, n.sessions
+	o.OneTime, o.Sessions, o.Gateways = n.oneTime, n.sessions, n.gateways
 	o.Audit, o.Trail = n.audit, n.audit
 	return o
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/receipt"
 )
 
 // raw is a body that travels as it is. A method without a request or a response uses a nil raw.
@@ -40,6 +41,9 @@ type methods struct {
 	policyHits method[hitsRequest, api.NodeHits]
 	audit      method[trailRequest, trailAnswer]
 	checkpoint method[audit.Checkpoint, raw]
+
+	gatewayReport   method[receipt.Query, receipt.Report]
+	gatewayPresence method[[]string, *receipt.Presence]
 }
 
 // The callers of these methods encode their own requests.
@@ -77,6 +81,8 @@ func (n *Node) serveMethods() {
 		policyHits: serve(n, "policy-hits", func(_ context.Context, _ cluster.Member, q hitsRequest) (api.NodeHits, error) {
 			return n.api.OwnPolicyHits(q.Policy), nil
 		}),
+		gatewayReport:   serve(n, "gateway-report", n.serveGatewayReport),
+		gatewayPresence: serve(n, "gateway-presence", n.serveGatewayPresence),
 	}
 	serve(n, methodFence, n.serveFence)
 	serve(n, methodDeny, n.denials.serveDeny)

@@ -18,8 +18,8 @@ func (n *Node) Start(ctx context.Context) error {
 		return err
 	}
 	for _, task := range []func(context.Context) error{
-		n.lease.Run, n.denials.run, n.pending.run, n.disk.run, n.sessions.run, n.audit.run,
-		n.purge, n.keepGossipKeys, n.yieldLeadership, n.notifyApprovers, // these act only at the leader
+		n.lease.Run, n.denials.run, n.pending.run, n.disk.run, n.sessions.run, n.audit.run, n.watchGatewaySettings,
+		n.purge, n.keepGossipKeys, n.yieldLeadership, n.notifyApprovers, n.forgetAbandonedGateways, // these act only at the leader
 	} {
 		n.o.Go(task)
 	}

@@ -20,6 +20,6 @@ func Routes(frame *api.API) ([]api.Route, error) {
 	return slices.Concat(
 		a.agentRoutes(), a.principalRoutes(), a.applicationRoutes(), a.delegationRoutes(), a.userRoutes(), a.sessionRoutes(),
 		a.revocationRoutes(), a.approvalRoutes(), a.policyRoutes(), a.issuerRoutes(), a.clusterRoutes(),
-		a.memberRoutes(), a.joinTokenRoutes(), a.backupRoutes(), a.apiTokenRoutes(), a.settingsRoutes(),
+		a.memberRoutes(), a.joinTokenRoutes(), a.backupRoutes(), a.apiTokenRoutes(), a.settingsRoutes(), a.gatewayRoutes(),
 	), nil
 }

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -24,17 +25,26 @@ func (a *handlers) leaseRevocations(c *api.Call) error {
 	if err != nil {
 		return err
 	}
+	answer, err := a.grant(c.Lease(), seen)
+	if err != nil {
+		return err
+	}
+	return c.Answer(fasthttp.StatusOK, answer)
+}
+
+// grant passes on the rest of the node's noted lease. Call it after all other reads of the state.
+func (a *handlers) grant(noted time.Duration, seen uint64) (wire.ValidatorLease, error) {
 	at := a.Journal.Position()
 	answer := wire.ValidatorLease{Index: at.Last, Reached: seen >= at.Last, Log: a.FSM.View().Log(), Time: a.Now()}
-	left := a.Freshness.Remaining(c.Lease())
+	left := a.Freshness.Remaining(noted)
 	if left <= 0 {
-		if err := a.RequireLease(c); err != nil {
-			return err
+		if err := a.Freshness.Fresh(noted); err != nil {
+			return answer, err
 		}
-		return identity.Errorf(identity.CodeNotFresh, "this node's lease has just ended").WithHint("ask again, or another node")
+		return answer, identity.Errorf(identity.CodeNotFresh, "this node's lease has just ended").WithHint("ask again, or another node")
 	}
 	answer.ValidFor = wire.Milliseconds(left)
-	return c.Answer(fasthttp.StatusOK, answer)
+	return answer, nil
 }
 
 // readIndex reads a log index from a parameter; false where it is absent.

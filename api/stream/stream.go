@@ -44,6 +44,7 @@ func (a *handlers) streamRevocations(c *api.Call) error {
 	s := &eventStream{
 		api: a, who: who, hashed: hashed, conn: c.HTTP().Conn(), shutdown: c.HTTP().Done(), looked: time.Now(), timer: time.NewTimer(a.heartbeat()),
 	}
+	s.gateway = hashed && c.Caller().Token != nil && c.Caller().Token.Has(identity.RoleGateway)
 	s.begin(from, resumes)
 	h := &c.HTTP().Response.Header
 	h.SetContentType(api.MediaEvents)
@@ -61,6 +62,9 @@ func hashedHandles(c *api.Call) (bool, error) {
 	if own := c.Caller().Application; !hashed && own != nil && own.HashedHandles {
 		return false, identity.Errorf(identity.CodeForbidden, "application %s may follow revocations by hashes only", own.Name).
 			WithHint("use a validator that sends %s: hashed, as the Go client's does; or set hashed_handles of the application to false", wire.HeaderHandles)
+	}
+	if token := c.Caller().Token; !hashed && token != nil && api.RequireRole(token, validators) != nil {
+		return false, identity.Errorf(identity.CodeForbidden, "role gateway may follow revocations by hashes only").WithHint("send %s: hashed", wire.HeaderHandles)
 	}
 	return hashed, nil
 }
@@ -90,6 +94,9 @@ type eventStream struct {
 	shutdown <-chan struct{} // closed when the server shuts down
 	looked   time.Time       // when it was last looked whether the stream may go on
 	timer    *time.Timer
+
+	gateway   bool   // the client receives check-in events
+	requested uint64 // the index of the latest one
 
 	cursor uint64
 	seen   uint64              // the latest index that the client was told
@@ -168,6 +175,7 @@ func (s *eventStream) fill() {
 		s.fillFromSet()
 		return
 	}
+	checkIn := s.requestCheckIn()
 	for len(s.buffer) < streamPiece {
 		if len(s.queue) == 0 {
 			if len(s.buffer) > 0 {
@@ -179,7 +187,7 @@ func (s *eventStream) fill() {
 				return
 			}
 			if len(r.Changes) == 0 {
-				s.wait(r.Wait)
+				s.wait(r.Wait, checkIn)
 				return
 			}
 			s.queue, s.cursor = r.Changes, r.Next
@@ -237,10 +245,11 @@ func (s *eventStream) sendChange() {
 }
 
 // wait returns when there is something to send: a heartbeat, or what has come meanwhile is left to the next fill.
-func (s *eventStream) wait(more <-chan struct{}) {
+func (s *eventStream) wait(more, checkIn <-chan struct{}) {
 	s.timer.Reset(s.api.heartbeat())
 	select {
 	case <-more:
+	case <-checkIn:
 	case <-s.shutdown:
 		s.end(wire.EndShutdown, "this node shuts down; follow another")
 	case <-s.timer.C:

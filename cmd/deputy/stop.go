@@ -71,6 +71,10 @@ func (a *app) showStop(answer any, stop *wire.Stop, human func(*sheet)) error {
 	if a.stop.wait == wire.WaitFenced && !stop.Fenced {
 		return errNotFenced(stop)
 	}
+	if r := stop.Receipt; r != nil && !r.Complete {
+		return fmt.Errorf("not fenced: %d of %d gateways may still accept the revoked tokens; run the command again, or wait until the lease expires",
+			r.Waiting, r.Waiting+r.Expired+r.Acknowledged)
+	}
 	return nil
 }
 
@@ -88,6 +92,9 @@ func (s *sheet) stop(stop *wire.Stop) {
 	s.field("Committed", yesNo(stop.Committed))
 	if line := fenceLine(stop); line != "" {
 		s.field("Stopped", line)
+	}
+	if stop.Receipt != nil {
+		s.field("Receipt", stop.Receipt.Summary)
 	}
 	if stop.Fenced {
 		s.field("Followers", "services that follow the revocation stream refuse the tokens "+s.by(stop.ValidatorsUntil))

@@ -120,6 +120,11 @@ var layers = []layer{
 		reason:    "wire types are shared with clients, who must not have to link a server",
 	},
 	{
+		dir:       "receipt",
+		mayImport: []string{"identity", "fsm", "cluster", "api/wire"},
+		reason:    "the gateways' fence receives its transport and clocks from node, so tests can run it in virtual time",
+	},
+	{
 		dir:       "api",
 		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api/wire", "internal/strictjson"},
 		reason:    "handlers use the layers below and are wired from above; importing server would close the circle",
@@ -166,7 +171,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "node",
-		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api", "api/wire", "internal/privatefile"},
+		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "receipt", "api", "api/wire", "internal/privatefile"},
 		reason:    "the protocols between members implement the ports of api; they know neither its handlers nor the configuration file",
 	},
 	{

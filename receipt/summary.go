@@ -1,0 +1,122 @@
+package receipt
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/identity"
+)
+
+// maxNames bounds the gateways that one sentence names.
+const maxNames = 3
+
+func (f *fence) receipt(now time.Duration, wall time.Time) *wire.Receipt {
+	list := f.reported()
+	if len(list) == 0 {
+		return nil
+	}
+	slices.SortFunc(list, func(a, b *gateway) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(b.expiredAt(), a.expiredAt()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Instance, b.Instance))
+	})
+	r := new(wire.Receipt)
+	for _, g := range list {
+		switch g.state {
+		case wire.NodeFenced:
+			r.Acknowledged++
+		case wire.NodeLeaseExpired:
+			r.Expired++
+		default:
+			r.Waiting++
+			g.settled = now
+		}
+		r.CallCounts = sum(r.CallCounts, g.counts)
+		if len(r.Gateways) < wire.MaxReceiptGateways {
+			r.Gateways = append(r.Gateways, wire.FencedGateway{
+				Name: g.Name, Instance: g.Instance, State: g.state, After: wire.Milliseconds(g.settled - f.began), CallCounts: g.counts,
+			})
+		}
+	}
+	if r.Complete = r.Waiting == 0; r.Complete {
+		r.NoCallsAfter = identity.InstantOf(wall) + 1 // InstantOf rounds down
+	}
+	r.Summary = summarize(r, list)
+	return r
+}
+
+// rank puts the gateways first that an operator needs to see.
+func (g *gateway) rank() int {
+	switch {
+	case g.state == wire.NodeWaiting:
+		return 0
+	case hasCalls(g.counts):
+		return 1
+	case g.state == wire.NodeLeaseExpired:
+		return 2
+	}
+	return 3
+}
+
+func (g *gateway) expiredAt() time.Duration {
+	if g.state != wire.NodeLeaseExpired {
+		return 0
+	}
+	return g.until
+}
+
+func summarize(r *wire.Receipt, list []*gateway) string {
+	var sentences []string
+	add := func(format string, args ...any) { sentences = append(sentences, fmt.Sprintf(format, args...)) }
+	names := func(match func(*gateway) bool) (names []string) {
+		for _, g := range list {
+			if match(g) {
+				names = append(names, g.Name)
+			}
+		}
+		return names
+	}
+	inState := func(state string) string { return abridge(names(func(g *gateway) bool { return g.state == state })) }
+
+	if r.Complete {
+		add("No gateway accepts a new call after %s.", r.NoCallsAfter)
+	} else {
+		add("%s may still accept calls.", inState(wire.NodeWaiting))
+	}
+	if r.Ended > 0 {
+		at := names(func(g *gateway) bool { return g.counts.Ended > 0 })
+		add("%s ended at %s.", plural(r.Ended, "call"), plural(int64(len(at)), "gateway"))
+	} else if r.Acknowledged > 0 {
+		add("%s reported no ended calls.", plural(int64(r.Acknowledged), "gateway"))
+	}
+	if r.AskedToCancel > 0 {
+		add("Tools were asked to cancel %s.", plural(r.AskedToCancel, "call"))
+	}
+	if r.Unknown > 0 {
+		add("%s restarted, %s unknown.", abridge(names(func(g *gateway) bool { return g.counts.Unknown > 0 })), plural(r.Unknown, "call"))
+	}
+	if r.Expired > 0 {
+		add("%s did not acknowledge: lease expired, calls unknown.", inState(wire.NodeLeaseExpired))
+	}
+	add("Tools may finish what they started.")
+	if r.Expired > 0 {
+		add("A paused machine may still send what it had checked.")
+	}
+	return strings.Join(sentences, " ")
+}
+
+func abridge(names []string) string {
+	if len(names) <= maxNames {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
+}
+
+func plural(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
