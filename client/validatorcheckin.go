@@ -58,6 +58,13 @@ func (g *GatewayValidator) renew(ctx context.Context) {
 	}
 }
 
+// Deregister reports the last counts and removes the process from the cluster. Call it once, after Run has returned and all calls are closed.
+func (g *GatewayValidator) Deregister(ctx context.Context) error {
+	nodes := g.validator.client
+	_, _ = g.checkInAt(ctx, int(nodes.preferred.Load()), checkInEvery) // a failure can only lower a receipt's counts
+	return nodes.DeregisterGateway(ctx, g.registration.Instance)
+}
+
 // pauseAfter returns the time until the next check-in.
 func (g *GatewayValidator) pauseAfter(c *checkIn, periodic bool) time.Duration {
 	wanted := g.wanted.Load()

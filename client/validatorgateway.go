@@ -23,16 +23,17 @@ type Enforcer interface {
 	CheckIn(after uint64) wire.GatewayCheckIn
 }
 
-// GatewayValidatorOptions configure a GatewayValidator. Only Logger is optional.
+// GatewayValidatorOptions configure a GatewayValidator. Logger and Boot are optional.
 type GatewayValidatorOptions struct {
 	Client       *Client
 	Registration wire.GatewayRegistration
 	Enforcer     Enforcer
 	Logger       *slog.Logger
+	Boot         func() time.Duration // as in ValidatorOptions
 }
 
 // GatewayValidator is a Validator for all audiences of a gateway. It obtains its leases by check-ins, so a fence waits for it.
-// All methods are safe for concurrent use.
+// All methods except Deregister are safe for concurrent use.
 type GatewayValidator struct {
 	validator    *Validator
 	registration wire.GatewayRegistration
@@ -42,7 +43,7 @@ type GatewayValidator struct {
 	wanted   atomic.Uint64 // the highest index that a fence may wait for; only the stream writes it
 	leaseEnd atomic.Int64  // boot time; the start, before the first lease
 
-	// Only renew uses these.
+	// Only check-ins use these, one at a time.
 	sequences []uint64      // by address: how far the node has the ended calls
 	usual     time.Duration // the duration of a healthy node's lease
 }
@@ -52,7 +53,7 @@ func NewGatewayValidator(o GatewayValidatorOptions) (*GatewayValidator, error) {
 	if o.Client == nil || o.Enforcer == nil || o.Registration.Instance == "" {
 		return nil, errors.New("GatewayValidatorOptions need a Client, an Enforcer and a Registration with an Instance")
 	}
-	v, err := newValidator(ValidatorOptions{Client: o.Client, Logger: o.Logger})
+	v, err := newValidator(ValidatorOptions{Client: o.Client, Logger: o.Logger, Boot: o.Boot})
 	if err != nil {
 		return nil, err
 	}

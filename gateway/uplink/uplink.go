@@ -42,6 +42,8 @@ type Options struct {
 	LeaseGrace   time.Duration         // how long calls stay open without a lease; 0: 30 s
 	Logger       *slog.Logger          // may be nil
 	Registerer   prometheus.Registerer // may be nil
+
+	boot func() time.Duration // replaces the boot clock in tests
 }
 
 // Orphan is a call that was in progress when an earlier process died. Its tool may still be working.
@@ -52,8 +54,6 @@ type Orphan struct {
 
 // Uplink holds one revocation stream and one lease for all applications of a gateway. All methods are safe for concurrent use.
 type Uplink struct {
-	client    *client.Client
-	instance  string
 	logger    *slog.Logger
 	validator *client.GatewayValidator
 	table     *table
@@ -69,12 +69,12 @@ func New(o Options) (*Uplink, error) {
 		return nil, fmt.Errorf("the lease grace is %s; use a positive duration", o.LeaseGrace)
 	}
 	u := &Uplink{
-		client: o.Client, instance: o.Instance, logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
-		table: newTable(cmp.Or(o.LeaseGrace, defaultGrace), o.Orphans), running: make(chan struct{}, 1),
+		logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
+		table:  newTable(cmp.Or(o.LeaseGrace, defaultGrace), o.Orphans), running: make(chan struct{}, 1),
 	}
 	var err error
 	u.validator, err = client.NewGatewayValidator(client.GatewayValidatorOptions{
-		Client: o.Client, Enforcer: u.table, Logger: u.logger,
+		Client: o.Client, Enforcer: u.table, Logger: u.logger, Boot: o.boot,
 		Registration: wire.GatewayRegistration{Instance: o.Instance, Name: o.Name, Replaces: o.Replaces, Applications: o.Applications},
 	})
 	if err != nil {
@@ -140,14 +140,14 @@ func (u *Uplink) Leave(ctx context.Context) error {
 	u.leave()
 	select { // a running validator would register again
 	case u.running <- struct{}{}:
-		<-u.running
+		defer func() { <-u.running }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	if open, _ := u.table.size(); open > 0 {
 		return fmt.Errorf("the gateway stays registered, because %d calls are still open", open)
 	}
-	if err := u.client.DeregisterGateway(ctx, u.instance); err != nil {
+	if err := u.validator.Deregister(ctx); err != nil {
 		return fmt.Errorf("deregistering the gateway: %w", err)
 	}
 	return nil
