@@ -15,6 +15,8 @@ type Auditor interface {
 	Queue(ctx context.Context, r *audit.Record) (audit.Ticket, error)
 	// Failing says why no record of this kind can be written at present.
 	Failing(kind audit.Kind) error
+	// Sync returns once all written records are on disk.
+	Sync() error
 }
 
 // Introspections says which introspections are recorded.
@@ -39,7 +41,8 @@ type auditDraft struct {
 	Approval string
 	Claims   *tokens.Claims // of the token that the request is about
 	handles  []identity.Handle
-	Recorded bool // the handler has written the record
+	stopped  identity.Instant // when a stop began
+	Recorded bool             // the handler has written the record
 
 	statement string // the reason that the body gives, where the handler has read it
 	stated    bool

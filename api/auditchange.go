@@ -46,6 +46,9 @@ func (c *Call) fillChange(r *audit.Record) {
 	if len(c.outcome.handles) > 0 {
 		handles = c.outcome.handles
 	}
+	if r.Kind == audit.KindRevoke {
+		r.Time = c.Audit.stopped // the record is written after the fence, but must precede the calls that the stop ended
+	}
 	r.Handles = c.Audit.trail[:0]
 	for _, h := range handles {
 		r.Handles = append(r.Handles, string(h))

@@ -33,7 +33,7 @@ func (a *API) WriteStop(c *Call, s *Stop, handler func(*Call) error) error {
 	if c.conditional() { // whether anything is stopped, only the log knows
 		s = &Stop{}
 	}
-	c.Audit.handles = s.Handles
+	c.Audit.handles, c.Audit.stopped = s.Handles, c.now
 	var denial Denied
 	if len(s.Handles) > 0 {
 		denial = a.Denials.Deny(s.Handles)

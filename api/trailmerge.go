@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/deputy-id/deputy/api/wire"
@@ -115,6 +116,30 @@ func MergeTrail(pages []TrailPage, q *audit.Query, from map[string]TrailPosition
 		}
 	}
 	return merged, more
+}
+
+// SortTrail sorts a merged page. A log is in the order of arrival, and a gateway's records arrive after their time.
+// Positions are sequence numbers, so a late record is never skipped, but it can be on a later page.
+func SortTrail(page []audit.Entry, oldest bool) {
+	slices.SortStableFunc(page, func(x, y audit.Entry) int {
+		if oldest {
+			return cmp.Compare(x.Time, y.Time)
+		}
+		return cmp.Compare(y.Time, x.Time)
+	})
+}
+
+// FollowCursor returns the cursor for the records that arrive after the nodes' newest pages.
+func FollowCursor(pages []TrailPage) string {
+	at := map[string]TrailPosition{}
+	for _, p := range pages {
+		last := p.Next
+		if len(p.Entries) > 0 {
+			last = p.Entries[0].Sequence
+		}
+		at[p.Node] = TrailPosition{After: last}
+	}
+	return TrailCursor(at, true)
 }
 
 func trailBefore(x, y *audit.Entry, oldest bool) bool {

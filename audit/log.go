@@ -236,6 +236,9 @@ func (l *Log) settleHead(r *recovered) error {
 	return os.Remove(filepath.Join(l.options.Dir, headLost))
 }
 
+// Sync returns once all written records are on disk.
+func (l *Log) Sync() error { return l.syncer.sync() }
+
 // Last returns the number and the hash of the newest record.
 func (l *Log) Last() (sequence uint64, head Hash) { return l.catalog.last() }
 

@@ -48,6 +48,7 @@ type AuditPage struct {
 	Cursor   string // with OldestFirst: where to go on later, also where there is no next page yet
 	Complete bool   // every node has answered
 	Nodes    []wire.AuditNode
+	Follow   string // of a complete first page, newest first: the cursor for later records, with OldestFirst
 }
 
 // Audit reads the audit trail of all nodes, by time.
@@ -66,7 +67,7 @@ func (c *Client) auditPage(ctx context.Context, path string, query url.Values) (
 	if err != nil {
 		return nil, err
 	}
-	return &AuditPage{Page[wire.AuditRecord]{Items: p.Records, Next: answer.Next}, p.Cursor, p.Complete, p.Nodes}, nil
+	return &AuditPage{Page[wire.AuditRecord]{Items: p.Records, Next: answer.Next}, p.Cursor, p.Complete, p.Nodes, p.Follow}, nil
 }
 
 // ReportEvent adds a tool call to the audit trail, and what came of it: by an application's own credentials, or with nil by

@@ -72,6 +72,9 @@ func (t *auditTrail) Queue(ctx context.Context, r *audit.Record) (audit.Ticket, 
 	return t.log.Queue(ctx, r)
 }
 
+// Sync implements api.Auditor.
+func (t *auditTrail) Sync() error { return t.log.Sync() }
+
 // Failing implements api.Auditor.
 func (t *auditTrail) Failing(kind audit.Kind) error {
 	if err := t.checkReserve(kind); err != nil {

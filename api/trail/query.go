@@ -99,6 +99,7 @@ func (a *handlers) answerTrail(c *api.Call, q audit.Query) (err error) {
 		return err
 	}
 	merged, more := api.MergeTrail(pages, &q, from)
+	api.SortTrail(merged, q.OldestFirst)
 	answer := wire.AuditPage{Records: []wire.AuditRecord{}, Complete: true}
 	for i := range merged {
 		answer.Records = append(answer.Records, wire.AuditRecord{Line: merged[i].Line})
@@ -109,6 +110,8 @@ func (a *handlers) answerTrail(c *api.Call, q audit.Query) (err error) {
 	cursor := api.TrailCursor(from, q.OldestFirst)
 	if q.OldestFirst {
 		answer.Cursor = cursor
+	} else if answer.Complete && c.Query("after") == "" {
+		answer.Follow = api.FollowCursor(pages)
 	}
 	if more {
 		c.LinkNext(cursor, q.Limit)

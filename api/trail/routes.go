@@ -7,7 +7,11 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-type handlers struct{ *api.API }
+type handlers struct {
+	*api.API
+	uploads  api.Quota
+	segments segmentTable
+}
 
 // Routes is this package's api.Module.
 func Routes(frame *api.API) ([]api.Route, error) {
@@ -25,6 +29,11 @@ func (a *handlers) routes() []api.Route {
 			Method: "POST", Path: path + "/events", Name: "reportEvent", Kind: api.KindMint, Roles: reporters,
 			Request: wire.AuditEvent{}, Response: wire.AuditReceipt{}, Status: 201,
 			Summary: "Report a tool call and its outcome, with an application's credentials or an API token", Handler: a.reportEvent,
+		},
+		{
+			Method: "POST", Path: "/api/v1/calls/records", Name: "uploadCallRecords", Kind: api.KindRead, Roles: []identity.Role{identity.RoleGateway},
+			Request: []byte{}, Media: api.MediaBinary, Response: wire.CallRecordsReceipt{}, Status: 200,
+			Summary: "Add a batch from a gateway's spool to the audit trail", Handler: a.uploadCalls,
 		},
 		{
 			Method: "GET", Path: path + "/checkpoints", Name: "listAuditCheckpoints", Kind: api.KindRead, Roles: api.Auditors,

@@ -89,6 +89,7 @@ type AuditPage struct {
 	Cursor   string      `json:"cursor,omitempty" doc:"with order=oldest: the value of after for the next request, even if there are no more records yet"`
 	Complete bool        `json:"complete" doc:"every node responded"`
 	Nodes    []AuditNode `json:"nodes" doc:"the nodes that were queried"`
+	Follow   string      `json:"follow,omitempty" doc:"on a complete first page with order=newest: the value of after that returns all later additions with order=oldest"`
 }
 
 // AuditNode says whether a node has answered.

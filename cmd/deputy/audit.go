@@ -18,7 +18,7 @@ func (a *app) auditCommand() *cobra.Command {
 	r := resource{app: a, path: "audit", noun: "session", idName: "ID", sample: "ses_01ks8n1x5b5e5fh2wwt0rrnq7a"}
 	return group(&cobra.Command{Use: "audit", Short: "Query and verify the audit trail"},
 		a.auditTail(), a.auditQuery(r), a.auditVerify(), a.auditProve(),
-		r.item("session", "Show all records of a session, oldest first", "\n-o json", a.auditSession),
+		r.item("session", "Show a session's mint, calls and stop, oldest first", "\n-o json", a.auditSession),
 		r.command("checkpoints", "Show the nodes' checkpoints of each other's logs, and their keys", "-o json > witnesses.json", a.auditCheckpoints),
 		r.command("sinks", "Show the delivery progress of each node's audit sinks", "", a.auditSinks),
 	)
@@ -89,53 +89,46 @@ func (a *app) auditQuery(r resource) *cobra.Command {
 		if err := f.read(a.now()); err != nil {
 			return nil, err
 		}
-		return nil, a.showAudit(in, func(l client.List) (*client.AuditPage, error) { return in.client.Audit(in.ctx, f.filter, l) })
+		trail := trailReader{in: in}
+		records, next, err := trail.read(func(l client.List) (*client.AuditPage, error) { return in.client.Audit(in.ctx, f.filter, l) })
+		if err != nil {
+			return nil, err
+		}
+		defer a.noteSilent(trail.nodes)
+		return nil, a.printAudit(records, next)
 	})
 	f.add(cmd)
 	cmd.Flags().BoolVar(&f.filter.OldestFirst, "oldest-first", false, "show the oldest records first")
 	return a.paged(aliased(cmd, "list"))
 }
 
-func (a *app) auditSession(in *input) (any, error) {
-	in.all = true
-	err := a.showAudit(in, func(l client.List) (*client.AuditPage, error) { return in.client.SessionAudit(in.ctx, in.id, l) })
-	if err != nil || a.output != formatTable {
-		return nil, err
-	}
-	hops, err := in.client.Audit(in.ctx, client.AuditFilter{Target: in.id, Kind: "exchange", OldestFirst: true}, client.List{Limit: 1000})
-	if err != nil {
-		return nil, err
-	}
-	for i := range hops.Items {
-		if hop := &hops.Items[i]; hop.Decision == "allowed" && hop.Session != "" {
-			a.note("a sub-agent continued this session (%s); 'deputy audit session %s' shows its records", chainText(hop), hop.Session)
-		}
-	}
-	return nil, nil
+// trailReader reads the audit trail, and collects the nodes that it asked.
+type trailReader struct {
+	in    *input
+	nodes []wire.AuditNode
 }
 
-// showAudit prints the requested pages of records.
-func (a *app) showAudit(in *input, get func(client.List) (*client.AuditPage, error)) error {
-	records := []wire.AuditRecord{}
-	var nodes []wire.AuditNode
-	next, err := in.eachPage(func(l client.List) (string, error) {
+// read returns the records of the requested pages.
+func (t *trailReader) read(get func(client.List) (*client.AuditPage, error)) (records []wire.AuditRecord, next string, err error) {
+	records = []wire.AuditRecord{}
+	next, err = t.in.eachPage(func(l client.List) (string, error) {
 		p, err := get(l)
 		if err != nil {
 			return "", err
 		}
-		records, nodes = append(records, p.Items...), append(nodes, p.Nodes...)
+		records, t.nodes = append(records, p.Items...), append(t.nodes, p.Nodes...)
 		return p.Next, nil
 	})
-	if err != nil {
-		return err
-	}
-	defer a.noteSilent(nodes)
+	return records, next, err
+}
+
+func (a *app) printAudit(records []wire.AuditRecord, next string) error {
 	return a.print(view{value: records, next: next, draw: func(s *sheet) {
 		s.row("TIME", "NODE", "KIND", "DECISION", "WHO", "WHAT", "REASON", "SESSION")
 		for i := range records {
 			r := &records[i]
 			s.row(r.Time.Time().Format("2006-01-02 15:04:05.000Z"), fmt.Sprintf("%s:%d", r.Node, r.Sequence), r.Kind, decisionText(r),
-				chainText(r), brief(whatText(r)), r.Reason, r.Session)
+				chainText(r), brief(whatText(r)), brief(reasonText(r)), r.Session)
 		}
 	}})
 }
@@ -169,9 +162,22 @@ func whatText(r *wire.AuditRecord) string {
 	return strings.Join(nonEmpty(parts...), " ")
 }
 
+// reasonText shows the error code, or the reason for a stop.
+func reasonText(r *wire.AuditRecord) string {
+	if r.Kind == "revoke" {
+		return cmp.Or(r.Reason, r.Detail)
+	}
+	return r.Reason
+}
+
 func decisionText(r *wire.AuditRecord) string {
-	if r.Decision == "allowed" && r.Outcome == "failure" {
+	switch {
+	case isGatewayOutcome(r) && r.Reason == "unknown":
+		return "allowed, unknown"
+	case r.Decision == "allowed" && r.Outcome == "failure":
 		return "allowed, failed"
+	case isGatewayOutcome(r):
+		return "allowed, finished"
 	}
 	return r.Decision
 }
@@ -228,8 +234,11 @@ func (a *app) tail(ctx context.Context, f *client.AuditFilter, lines int, follow
 	}
 	silent := map[string]string{}
 	later := *f
-	later.From, later.OldestFirst = since, true
-	for cursor := ""; follow; {
+	later.OldestFirst = true
+	if p.Follow == "" { // a node is missing or old; a time misses late records, but avoids that node's whole history
+		later.From = since
+	}
+	for cursor := p.Follow; follow; {
 		for _, n := range p.Nodes {
 			if n.Error != silent[n.ID] {
 				silent[n.ID] = n.Error

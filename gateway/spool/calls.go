@@ -149,6 +149,7 @@ func (s *Spool) sessionOf(claims *client.Claims) *session {
 	from := claims.Session()
 	facts := callrecord.Session{
 		ID: from.ID, Principal: from.Principal, Delegation: from.Delegation, Scope: string(from.Scopes), Handles: claims.Handles(),
+		Audience: from.Audience, Expires: from.Expires,
 	}
 	for _, actor := range from.Chain {
 		facts.Agents = append(facts.Agents, actor.Agent)

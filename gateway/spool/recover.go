@@ -16,14 +16,14 @@ import (
 	"github.com/deputy-id/deputy/internal/callrecord"
 )
 
-// orphanLifetime is how long receipts mention a call after the restart that found it. Its token's expiry does not matter,
+// orphanLifetime is how long the spool keeps an open call after the restart that found it. Its token's expiry does not matter,
 // because a tool can continue after it.
 const orphanLifetime = time.Hour
 
 // Orphan is a call that was open when an earlier process died. Its tool may still run.
 type Orphan struct {
 	Handles []identity.Handle // as in Claims.Handles
-	Expires identity.Instant  // receipts omit the call from then on
+	Expires identity.Instant  // later processes no longer list the call
 }
 
 // recover reads what earlier processes left. It never appends to their segments.

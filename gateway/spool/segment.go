@@ -25,7 +25,7 @@ const (
 	frameHeader   = 7
 
 	maxSegment = 1 << 20
-	maxCall    = 12 << 10 // a record and the facts of a 4 KiB token fit
+	maxCall    = callrecord.MaxSession + 4<<10 // bytes of a record with its session
 )
 
 type segment struct {

@@ -35,6 +35,9 @@ const (
 // ReasonUnknown is the outcome of a call that was open when its gateway died.
 const ReasonUnknown = "unknown"
 
+// MaxSession bounds the item of a session. The facts of a 4 KiB token fit.
+const MaxSession = 8 << 10
+
 const (
 	// maxText bounds each text of a Record. The audit log keeps less, and marks what it cuts.
 	maxText = 384
@@ -54,8 +57,10 @@ func TypeOf(item string) Type {
 type Session struct {
 	ID, Principal, Delegation, Scope string
 
-	Agents  []string // the acting agent is last
-	Handles []identity.Handle
+	Agents   []string // the acting agent is last
+	Handles  []identity.Handle
+	Audience []string
+	Expires  identity.Instant
 }
 
 // Append appends the session as an item.
@@ -64,17 +69,19 @@ func (s *Session) Append(b []byte) []byte {
 	for _, text := range [...]string{s.ID, s.Principal, s.Delegation, s.Scope} {
 		b = appendText(b, text)
 	}
-	return appendList(appendList(b, s.Agents), s.Handles)
+	b = appendList(appendList(appendList(b, s.Agents), s.Handles), s.Audience)
+	return binary.AppendUvarint(b, uint64(s.Expires))
 }
 
 // Parse reads an item. The session's texts share its memory.
 func (s *Session) Parse(item string) error {
 	in := reader{rest: item}
-	if in.number() != uint64(TypeSession) {
+	if len(item) > MaxSession || in.number() != uint64(TypeSession) {
 		return ErrMalformed
 	}
 	s.ID, s.Principal, s.Delegation, s.Scope = in.text(), in.text(), in.text(), in.text()
 	s.Agents, s.Handles = readList[string](&in), readList[identity.Handle](&in)
+	s.Audience, s.Expires = readList[string](&in), identity.Instant(in.number())
 	return in.end()
 }
 

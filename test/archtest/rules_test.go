@@ -151,7 +151,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "api/trail",
-		mayImport: []string{"api", "api/wire", "audit", "identity"},
+		mayImport: []string{"api", "api/wire", "audit", "fsm", "identity", "internal/callrecord"},
 		reason:    reasonHandlers,
 	},
 	{
