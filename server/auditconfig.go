@@ -10,6 +10,7 @@ import (
 	"github.com/deputy-id/deputy/api"
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/internal/tlsfiles"
 	"github.com/deputy-id/deputy/outbound"
 )
 
@@ -164,11 +165,11 @@ func (s *AuditSinkConfig) open(server *Server) (audit.Sink, error) {
 	case sinkSyslog:
 		o := audit.SyslogOptions{Address: s.Address, Facility: s.Facility, App: s.App, Enterprise: s.PEN}
 		if s.TLS {
-			files, err := server.openTLS("audit.sinks/"+s.Name, tlsPaths{ca: s.CAFile, cert: s.CertFile, key: s.KeyFile})
+			files, err := server.tls.Open("audit.sinks/"+s.Name, tlsfiles.Paths{CA: s.CAFile, Cert: s.CertFile, Key: s.KeyFile})
 			if err != nil {
 				return nil, err
 			}
-			o.TLS = files.config
+			o.TLS = files.Config
 		}
 		return audit.NewSyslogSink(o)
 	}

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/internal/ops"
 	"github.com/deputy-id/deputy/sessions"
 )
 
@@ -94,11 +95,8 @@ type OpsConfig struct {
 	Listen string `yaml:"listen"`
 }
 
-// LogConfig says what is logged and how.
-type LogConfig struct {
-	Level  slog.Level `yaml:"level"`  // debug, info, warn, error
-	Format string     `yaml:"format"` // text or json
-}
+// LogConfig selects the level and format of the log.
+type LogConfig = ops.LogConfig
 
 // LimitsConfig bounds what one caller may ask of a node.
 type LimitsConfig struct {
@@ -256,22 +254,5 @@ func (c *Config) Validate() error {
 	return errors.Join(wrong...)
 }
 
-// Logger makes the logger that the configuration asks for.
-func (c *Config) Logger(w io.Writer) *slog.Logger {
-	options := &slog.HandlerOptions{Level: c.Log.Level, ReplaceAttr: redactAttr}
-	if c.Log.Format == "json" {
-		return slog.New(slog.NewJSONHandler(w, options)).With("node", c.NodeID)
-	}
-	return slog.New(slog.NewTextHandler(w, options)).With("node", c.NodeID)
-}
-
-// redactAttr keeps secrets out of the log that were sent in the wrong place and are quoted by an error.
-func redactAttr(_ []string, a slog.Attr) slog.Attr {
-	switch a.Value.Kind() {
-	case slog.KindString, slog.KindAny:
-		if clean, found := identity.Redact(a.Value.String()); found {
-			a.Value = slog.StringValue(clean)
-		}
-	}
-	return a
-}
+// Logger makes the configured logger.
+func (c *Config) Logger(w io.Writer) *slog.Logger { return c.Log.Logger(w).With("node", c.NodeID) }

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 
+	"github.com/deputy-id/deputy/internal/tlsfiles"
 	"github.com/deputy-id/deputy/outbound"
 	"github.com/deputy-id/deputy/proofs"
 )
@@ -18,11 +19,11 @@ func (s *Server) openOutbound() (err error) {
 		UserAgent: "deputy/" + s.version, Clock: s.clock,
 	}
 	if file := s.config.Outbound.CAFile; file != "" {
-		files, err := s.openTLS("outbound.ca_file", tlsPaths{ca: file, system: true})
+		files, err := s.tls.Open("outbound.ca_file", tlsfiles.Paths{CA: file, System: true})
 		if err != nil {
 			return fmt.Errorf("outbound.ca_file: %w", err)
 		}
-		o.RootCAs = func() *x509.CertPool { return files.config().RootCAs }
+		o.RootCAs = func() *x509.CertPool { return files.Config().RootCAs }
 	}
 	if s.dev {
 		// An issuer to try things with runs on the same machine.

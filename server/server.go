@@ -29,6 +29,8 @@ import (
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/internal/machine"
+	"github.com/deputy-id/deputy/internal/ops"
+	"github.com/deputy-id/deputy/internal/tlsfiles"
 	"github.com/deputy-id/deputy/node"
 	"github.com/deputy-id/deputy/outbound"
 	"github.com/deputy-id/deputy/policy"
@@ -72,7 +74,7 @@ type Server struct {
 	webhooks        *outbound.Webhooks
 	approvalTargets []string // ids in webhooks
 
-	tlsFiles   []*tlsFiles // all of New
+	tls        tlsfiles.Watcher
 	public     net.Listener
 	publicPort *boundedPort // below public, which may speak TLS
 	ops        net.Listener
@@ -109,6 +111,7 @@ func New(o Options) (_ *Server, err error) {
 	if s.clock == nil {
 		s.clock = time.Now
 	}
+	s.tls = tlsfiles.Watcher{Logger: s.logger, Registerer: s.registry, Clock: s.clock}
 	s.background, s.cancel = context.WithCancelCause(context.Background())
 	defer func() {
 		if err != nil {
@@ -152,11 +155,11 @@ func (s *Server) listen() (err error) {
 	}
 	s.public = s.publicPort
 	if s.config.Public.TLSCert != "" {
-		files, err := s.openTLS("public.tls_cert", tlsPaths{cert: s.config.Public.TLSCert, key: s.config.Public.TLSKey})
+		files, err := s.tls.Open("public.tls_cert", tlsfiles.Paths{Cert: s.config.Public.TLSCert, Key: s.config.Public.TLSKey})
 		if err != nil {
 			return fmt.Errorf("public.tls_cert: %w", err)
 		}
-		s.public = tlsListener{s.public, files}
+		s.public = files.Listener(s.public)
 	}
 	return nil
 }
@@ -209,7 +212,7 @@ func (s *Server) openAPI() (err error) {
 	if err != nil {
 		return err
 	}
-	s.httpServer, s.opsHTTP = s.api.Server(), s.opsServer()
+	s.httpServer, s.opsHTTP = s.api.Server(), ops.NewServer(s.registry, s.serveReady)
 	s.publicPort.closeIdle = s.httpServer.CloseIdle
 	s.node.SetAPI(s.api)
 	s.exposeState()
@@ -231,7 +234,7 @@ func (s *Server) Start(ctx context.Context) (err error) {
 	defer cancel(nil)
 	defer context.AfterFunc(s.background, func() { cancel(context.Cause(s.background)) })()
 	s.running.Go(func() error { return ignoreClosed(s.opsHTTP.Serve(s.ops)) })
-	s.run(s.watchTLS)
+	s.run(s.tls.Run)
 	if err := s.node.Start(ctx); err != nil {
 		return err
 	}
@@ -249,3 +252,6 @@ func (s *Server) Start(ctx context.Context) (err error) {
 func (s *Server) run(task func(context.Context) error) {
 	s.running.Go(func() error { return task(s.background) })
 }
+
+// Reload reads the certificates, keys and authorities now. The node logs unusable files and keeps their earlier content.
+func (s *Server) Reload() { s.tls.Reload() }

@@ -4,11 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"strings"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -128,20 +124,13 @@ func (a *app) serve(ctx context.Context, f *serverFlags) error {
 		return err
 	}
 	options.Version = version()
-	// SIGHUP ends a process that doesn't ask for it, also while a node starts or stops.
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer close(hangups)
-	defer signal.Stop(hangups)
+	hangups, ignore := catchHangups()
+	defer ignore()
 	node, err := server.New(options)
 	if err != nil {
 		return err
 	}
-	go func() {
-		for range hangups {
-			node.Reload()
-		}
-	}()
+	go reloadOn(hangups, node.Reload)
 	loaded := putOffCollecting(node.SnapshotBytes(), machine.AvailableMemory())
 	err = node.Start(ctx)
 	loaded()
@@ -151,11 +140,7 @@ func (a *app) serve(ctx context.Context, f *serverFlags) error {
 		}
 		return err
 	}
-	var headroom sync.WaitGroup
-	defer headroom.Wait()
-	running, cancel := context.WithCancel(ctx)
-	defer cancel()
-	headroom.Go(func() { server.KeepHeadroom(running, machine.AvailableMemory()) })
+	defer keepHeadroom(ctx)()
 	if f.dev {
 		access := &devAccess{Address: "http://" + node.PublicAddr(), Token: node.RootToken()}
 		if err := a.announce(access); err != nil {

@@ -24,6 +24,27 @@ var layers = []layer{
 		reason: "writing a file that a crash can't halve knows nothing of what is in it",
 	},
 	{
+		dir:    "internal/textfile",
+		reason: "decoding a file knows nothing of its meaning",
+	},
+	{
+		dir:    "internal/forwarded",
+		reason: "nodes and gateways read X-Forwarded-For alike, with different HTTP servers",
+	},
+	{
+		dir:    "internal/tlsfiles",
+		reason: "nodes and gateways follow their certificates alike",
+	},
+	{
+		dir:       "internal/ops",
+		mayImport: []string{"identity"},
+		reason:    "nodes and gateways share the ops listener and the logger, which removes secrets",
+	},
+	{
+		dir:    "test/testcert",
+		reason: "test certificates know nothing of their users",
+	},
+	{
 		dir:    "test/racedetector",
 		reason: "how tests were built knows nothing of what they test",
 	},
@@ -126,7 +147,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "api",
-		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api/wire", "internal/strictjson"},
+		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "api/wire", "internal/strictjson", "internal/forwarded"},
 		reason:    "handlers use the layers below and are wired from above; importing server would close the circle",
 	},
 	{
@@ -170,13 +191,23 @@ var layers = []layer{
 		reason:    "the spool stores and uploads decisions, and takes no part in them",
 	},
 	{
+		dir:       "gateway/guard",
+		mayImport: []string{"identity", "api/wire", "client", "tokens", "gateway/uplink", "gateway/spool", "internal/forwarded"},
+		reason:    "one admission serves all transports, so it knows none of them",
+	},
+	{
+		dir:       "gateway/upstream",
+		mayImport: []string{"api/wire", "gateway/guard", "internal/textfile"},
+		reason:    "it forwards only what the guard has admitted, and knows no protocol above HTTP",
+	},
+	{
 		dir:       "node",
 		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "receipt", "api", "api/wire", "internal/privatefile"},
 		reason:    "the protocols between members implement the ports of api; they know neither its handlers nor the configuration file",
 	},
 	{
 		dir:       "server",
-		mayImport: []string{"identity", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine"},
+		mayImport: []string{"identity", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine", "internal/tlsfiles", "internal/ops"},
 		reason:    "the composition root may hold everything below it and nothing above",
 	},
 	{
@@ -322,7 +353,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "github.com/stretchr/testify",
-		users:     []string{"test/testcluster", "test/faults"},
+		users:     []string{"test/testcluster", "test/faults", "test/testcert"},
 		alsoTests: true,
 		reason:    "it is for tests and must not end up in the binary",
 	},
@@ -373,7 +404,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "testing",
-		users:     []string{"test/testcluster", "test/faults", "test/virtualtime"},
+		users:     []string{"test/testcluster", "test/faults", "test/virtualtime", "test/testcert"},
 		alsoTests: true,
 		reason:    "a binary that imports testing has its flags",
 	},

@@ -1,4 +1,4 @@
-package server
+package tlsfiles
 
 import (
 	"time"
@@ -18,7 +18,7 @@ type expiryWarning struct {
 	expired bool
 }
 
-func (f *tlsFiles) exposeExpiry(r prometheus.Registerer) {
+func (f *Files) exposeExpiry(r prometheus.Registerer) {
 	promauto.With(r).NewGaugeFunc(prometheus.GaugeOpts{
 		Name:        "deputy_tls_certificate_expiry_timestamp_seconds",
 		Help:        "When the certificate in use expires, as Unix time; the label names its setting.",
@@ -26,11 +26,11 @@ func (f *tlsFiles) exposeExpiry(r prometheus.Registerer) {
 	}, func() float64 { return float64(f.expires().Unix()) })
 }
 
-func (f *tlsFiles) expires() time.Time { return f.config().Certificates[0].Leaf.NotAfter }
+func (f *Files) expires() time.Time { return f.Config().Certificates[0].Leaf.NotAfter }
 
 // warn logs once a day that the certificate expires soon, and that it has expired as soon as it has.
-func (f *tlsFiles) warn(now time.Time) {
-	if f.paths.cert == "" {
+func (f *Files) warn(now time.Time) {
+	if f.paths.Cert == "" {
 		return
 	}
 	f.mu.Lock()
@@ -41,10 +41,10 @@ func (f *tlsFiles) warn(now time.Time) {
 		return
 	}
 	f.expiry = expiryWarning{at: now, expired: expired}
-	logger := f.logger.With("file", f.paths.cert, "expires", expires)
+	logger := f.logger.With("file", f.paths.Cert, "expires", expires)
 	if expired {
-		logger.Error("the certificate has expired, so that clients refuse it: replace the files; the node takes them without a restart")
+		logger.Error("the certificate has expired, so that clients refuse it: replace the files; the process takes them without a restart")
 		return
 	}
-	logger.Warn("the certificate expires soon: replace the files; the node takes them without a restart", "days_left", int(expires.Sub(now)/(24*time.Hour)))
+	logger.Warn("the certificate expires soon: replace the files; the process takes them without a restart", "days_left", int(expires.Sub(now)/(24*time.Hour)))
 }
