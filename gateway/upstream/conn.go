@@ -1,0 +1,90 @@
+package upstream
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+const (
+	maxResponseHead = 64 << 10
+	maxInterim      = 8 // 1xx responses before the final one
+	// maxDirectWrite fits into the socket buffers. A larger body is written concurrently, because a tool may respond before it
+	// has read everything.
+	maxDirectWrite = 16 << 10
+)
+
+// conn is one HTTP/1.1 connection to a tool. It replaces http.Transport, which repeats some requests by itself, and which can
+// still write a request after its cancellation has returned.
+type conn struct {
+	tcp    *net.TCPConn
+	raw    syscall.RawConn
+	limit  io.LimitedReader
+	reader *bufio.Reader
+	writer *bufio.Writer
+	idle   time.Time // since when it is in the pool
+
+	writing sync.WaitGroup
+	sent    atomic.Bool // the kernel has the whole request
+}
+
+// newConn speaks over stream, which is tcp or a TLS connection on it.
+func newConn(tcp *net.TCPConn, stream net.Conn) *conn {
+	c := &conn{tcp: tcp, limit: io.LimitedReader{R: stream}, writer: bufio.NewWriter(stream)}
+	c.raw, _ = tcp.SyscallConn() // fails only for a nil connection
+	c.reader = bufio.NewReader(&c.limit)
+	return c
+}
+
+// close interrupts reads and writes. No write starts after it returns.
+func (c *conn) close() { _ = c.tcp.Close() }
+
+// usable reports whether the tool has neither closed an idle connection nor sent extra bytes, which the next agent would receive.
+func (c *conn) usable() (quiet bool) {
+	err := c.raw.Control(func(fd uintptr) {
+		var one [1]byte
+		_, err := syscall.Read(int(fd), one[:])
+		quiet = err == syscall.EAGAIN
+	})
+	return err == nil && quiet && c.reader.Buffered() == 0
+}
+
+// roundTrip sends a request once. Do not close the response's body, because that would read it to its end.
+func (c *conn) roundTrip(request *http.Request) (*http.Response, error) {
+	// After a failed write, the read reports the tool's early response or the broken connection.
+	if request.ContentLength > maxDirectWrite {
+		c.writing.Go(func() { c.write(request) })
+	} else {
+		c.write(request)
+	}
+	c.limit.N = maxResponseHead
+	for range maxInterim {
+		response, err := http.ReadResponse(c.reader, request)
+		if err != nil {
+			return nil, err
+		}
+		if response.StatusCode == http.StatusSwitchingProtocols {
+			break
+		}
+		if response.StatusCode >= http.StatusOK {
+			c.limit.N = math.MaxInt64
+			return response, nil
+		}
+	}
+	return nil, errors.New("the tool sent no final response")
+}
+
+func (c *conn) write(request *http.Request) {
+	if request.Write(c.writer) == nil && c.writer.Flush() == nil {
+		c.sent.Store(true)
+		return
+	}
+	_ = c.tcp.CloseWrite() // the tool must not wait for the rest
+}

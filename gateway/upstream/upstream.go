@@ -1,0 +1,114 @@
+// Package upstream forwards admitted calls to a tool over HTTP/1.1. It sends each request at most once, replaces the agent's
+// credentials with the tool's secret, and cuts both connections when a call must end.
+package upstream
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"io"
+	"log"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/deputy-id/deputy/gateway/guard"
+)
+
+// Defaults of Options. A deployment or a build can be silent for many minutes.
+const (
+	DefaultConnectTimeout = 5 * time.Second
+	DefaultIdleTimeout    = 30 * time.Minute
+)
+
+// Options configure an Upstream. Route and URL are required.
+type Options struct {
+	Route          *guard.Route
+	URL            *url.URL
+	Secret         *Secret
+	TLS            func() *tls.Config // nil: the system's authorities
+	ConnectTimeout time.Duration
+	IdleTimeout    time.Duration // a call ends after this time without progress
+	Logger         *slog.Logger
+}
+
+// Upstream is the tool behind one route.
+type Upstream struct {
+	o       Options
+	pool    *pool
+	buffers buffers
+	silent  *log.Logger // for httputil, because the records contain its errors
+}
+
+// New makes an Upstream. It opens no connection.
+func New(o Options) *Upstream {
+	o.ConnectTimeout, o.IdleTimeout = cmp.Or(o.ConnectTimeout, DefaultConnectTimeout), cmp.Or(o.IdleTimeout, DefaultIdleTimeout)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	return &Upstream{o: o, pool: newPool(&o), silent: log.New(io.Discard, "", 0)}
+}
+
+// Close closes the idle connections.
+func (u *Upstream) Close() { u.pool.close() }
+
+// Call is an admitted call with a connection to the tool. Call Forward once, and then Finish.
+type Call struct {
+	*guard.Call
+	upstream *Upstream
+	conn     *conn
+	secret   string
+}
+
+// Admit connects to the tool and has the route admit the call. It sets request.Prepare.
+func (u *Upstream) Admit(ctx context.Context, request *guard.Request) (*Call, *guard.Refusal) {
+	c := &Call{upstream: u}
+	request.Prepare = c.connect
+	var refusal *guard.Refusal
+	if c.Call, refusal = u.o.Route.Admit(ctx, request); refusal == nil {
+		return c, nil
+	}
+	if c.conn != nil {
+		u.pool.put(c.conn)
+	}
+	return nil, refusal
+}
+
+func (c *Call) connect(ctx context.Context) *guard.Refusal {
+	u := c.upstream
+	var err error
+	if c.secret, err = u.o.Secret.value(); err == nil {
+		c.conn, err = u.pool.get(ctx)
+	}
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() == nil {
+		u.o.Logger.Warn("the tool cannot be called", "error", err)
+	}
+	return guard.Refuse(http.StatusServiceUnavailable, guard.CodeToolUnreachable,
+		"the gateway cannot connect to the tool, and its log has the cause; the tool was not called, so retry shortly")
+}
+
+// Post sends a message of the gateway's own, such as a cancellation, and returns the status. ctx must have a deadline.
+func (u *Upstream) Post(ctx context.Context, header http.Header, body []byte) (int, error) {
+	c := &Call{upstream: u}
+	if refusal := c.connect(ctx); refusal != nil {
+		return 0, refusal
+	}
+	defer c.conn.close()
+	defer context.AfterFunc(ctx, c.conn.close)()
+	request, err := http.NewRequest(http.MethodPost, u.o.URL.String(), bytes.NewReader(body))
+	if err != nil {
+		return 0, err
+	}
+	request.Header = header.Clone()
+	c.addSecret(request.Header)
+	response, err := c.conn.roundTrip(request)
+	if err != nil {
+		return 0, err
+	}
+	// A server may take a closed connection for a cancellation of this message.
+	_, _ = io.CopyN(io.Discard, response.Body, maxResponseHead)
+	return response.StatusCode, nil
+}
