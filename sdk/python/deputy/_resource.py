@@ -124,7 +124,9 @@ class Resource:
 
         def read(answer: Answer) -> S:
             stopped = build(cls, answer.body)
-            if wait == "fenced" and not stopped.fenced and not getattr(stopped, "dry_run", False):
+            receipt = getattr(stopped, "receipt", None)
+            complete = stopped.fenced and (receipt is None or receipt.complete)
+            if wait == "fenced" and not complete and not getattr(stopped, "dry_run", False):
                 raise errors.NotFenced(stopped)
             return stopped
 

@@ -114,14 +114,16 @@ class OutcomeUnknown(Unavailable):
 class NotFenced(Error):
     """A stop was made, but within the time it was not proved that no node acts against it any more.
 
-    ``answer`` is the node's answer; ``waiting`` names the nodes that are missing. Ask again to wait again: to stop
-    something twice does no harm.
+    ``answer`` is the node's answer; ``waiting`` names the nodes that are missing, and ``answer.receipt`` the gateways.
+    Ask again to wait again: to stop something twice does no harm.
     """
 
     def __init__(self, answer: Any) -> None:
         self.answer = answer
         self.waiting = [node.id for node in answer.nodes if node.state == "waiting"]
-        who = ", ".join(self.waiting) or "some node"
+        receipt = getattr(answer, "receipt", None)
+        gateways = [f"gateway {g.name}" for g in receipt.gateways if g.state == "waiting"] if receipt else []
+        who = ", ".join(self.waiting + gateways) or "some node"
         super().__init__(f"it is not fenced: {who} may still act as if nothing had been stopped; ask again")
 
 

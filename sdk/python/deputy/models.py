@@ -113,6 +113,39 @@ class Denied:
 
 
 @dataclass(frozen=True)
+class FencedGateway:
+    """One gateway's part in a receipt: ``fenced``, ``lease-expired`` or ``waiting``. Only a fenced one has counts."""
+
+    name: str
+    instance: str
+    state: str
+    after_ms: float = 0.0
+    ended: int = 0
+    asked_to_cancel: int = 0
+    unknown: int = 0
+
+
+@dataclass(frozen=True)
+class Receipt:
+    """The effect of a stop at the gateways. If ``complete``, no gateway accepts a new call after ``no_calls_after``.
+
+    ``ended``, ``asked_to_cancel`` and ``unknown`` count calls. ``acknowledged``, ``expired`` and ``waiting`` count
+    gateways, and ``gateways`` lists up to 100 of them.
+    """
+
+    complete: bool = False
+    no_calls_after: Optional[datetime] = wire(reading.time, default=None)
+    ended: int = 0
+    asked_to_cancel: int = 0
+    unknown: int = 0
+    acknowledged: int = 0
+    expired: int = 0
+    waiting: int = 0
+    gateways: List[FencedGateway] = wire(reading.many(FencedGateway), default_factory=list)
+    summary: str = ""
+
+
+@dataclass(frozen=True)
 class Stop:
     """How far something that stops something has come.
 
@@ -120,6 +153,8 @@ class Stop:
     can, and commits it when a majority is back. ``fenced``: no node acts any more as if it had not happened; only
     ever true where the call waited for that. ``validators_until`` and ``offline_until`` show when services that lease
     freshness from a node, and those that never ask, have stopped as well.
+
+    Each subclass adds the gateways' ``receipt`` as its last field, which keeps the order of positional arguments.
     """
 
     committed: bool = wire(default=False)
@@ -139,12 +174,15 @@ class Revocation(Stop):
     """The answer to the end of a session. ``known`` is false where the node has not seen it; it is revoked all the
     same."""
 
+    receipt: Optional[Receipt] = wire(reading.one(Receipt), default=None)
+
 
 @dataclass(frozen=True)
 class Deleted(Stop):
     """What was removed, and the handles that were revoked along with it."""
 
     id: str = wire(default="")
+    receipt: Optional[Receipt] = wire(reading.one(Receipt), default=None)
 
 
 @dataclass(frozen=True)
@@ -158,6 +196,7 @@ class Kill(Stop):
     principals: int = wire(default=0)
     truncated: bool = wire(default=False)
     dry_run: bool = wire(default=False)
+    receipt: Optional[Receipt] = wire(reading.one(Receipt), default=None)
 
 
 @dataclass(frozen=True)
@@ -223,6 +262,7 @@ class AgentStatus(Stop):
     """An agent after a step in its life, and the handles that were revoked by it."""
 
     agent: Optional[Agent] = wire(reading.one(Agent), default=None)
+    receipt: Optional[Receipt] = wire(reading.one(Receipt), default=None)
 
 
 @dataclass(frozen=True)
@@ -334,6 +374,7 @@ class SessionsEnded(Stop):
     status: str = wire(default="")
     dry_run: bool = wire(default=False)
     count: Optional[SessionCount] = wire(reading.one(SessionCount), default=None)
+    receipt: Optional[Receipt] = wire(reading.one(Receipt), default=None)
 
 
 @dataclass(frozen=True)

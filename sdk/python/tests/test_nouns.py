@@ -405,6 +405,16 @@ class Stops(unittest.TestCase):
             self.assertEqual(caught.exception.waiting, ["n3"])
             self.assertTrue(caught.exception.answer.committed)
 
+    def test_a_stop_needs_a_complete_receipt(self) -> None:
+        receipt = {"complete": True, "ended": 7, "no_calls_after": "2026-04-17T08:00:00.000Z"}
+        with Node(ok({**FENCED, "receipt": receipt})) as node, client(node) as c:
+            got = c.agents.kill("a").receipt
+        self.assertEqual((got.ended, got.no_calls_after), (7, datetime(2026, 4, 17, 8, tzinfo=timezone.utc)))
+        receipt = {"complete": False, "gateways": [{"name": "g3", "instance": "x", "state": "waiting"}]}
+        with Node(ok({**FENCED, "receipt": receipt})) as node, client(node) as c:
+            with self.assertRaisesRegex(deputy.NotFenced, "gateway g3"):
+                c.agents.kill("a")
+
     def test_a_stop_that_is_kept_for_later_says_so(self):
         with Node(ok({"handles": ["ses_1"], "known": True, "committed": False}, 202)) as node, client(node) as c:
             self.assertFalse(c.sessions.end("ses_1").committed)
