@@ -209,3 +209,19 @@ func TestKillByCommandLineIsFenced(t *testing.T) {
 	require.Contains(t, got.out, "Committed           yes\n")
 	require.NotContains(t, got.out, "fenced")
 }
+
+func TestAnIncompleteReceiptFailsTheStop(t *testing.T) {
+	for receipt, code := range map[string]int{`"complete":true`: exitDone, `"complete":false,"waiting":1`: exitFailed} {
+		stop := answer(`{"committed":true,"fenced":true,"receipt":{` + receipt + `,"acknowledged":2,"summary":"7 calls ended at 2 gateways."}}`)
+		newFakeNode(t, map[string]http.HandlerFunc{
+			"POST /api/v1/agents/a-1/revoke": stop, "POST /api/v1/principals/u/revoke": stop,
+			"DELETE /api/v1/sessions/ses_1": stop, "DELETE /api/v1/delegations/dlg_1": stop,
+		})
+		for _, args := range []string{"agent kill a-1", "principal kill u", "session end ses_1 --wait fenced", "delegation withdraw dlg_1 --wait fenced"} {
+			got := deputy(t, "", strings.Fields(args)...)
+			require.Equal(t, code, got.code, "%s: %s", args, got.err)
+			require.Regexp(t, "Receipt +7 calls ended at 2 gateways", got.out)
+			require.Equal(t, code == exitFailed, strings.Contains(got.err, "1 of 3 gateways may still accept"))
+		}
+	}
+}

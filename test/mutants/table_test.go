@@ -34,6 +34,12 @@ func unit(pkg, run string) suite { return suite{name: run, pkg: pkg, run: "^" + 
 
 var table = []mutant{
 	{
+		name:   "a restarted node reports that no gateway holds a lease",
+		file:   "receipt/tracker.go",
+		edits:  []edit{{"if !t.o.Restarted {", "if true {"}},
+		suites: []suite{unit("./receipt", "TestTheFenceOutlastsEveryEarlierLease")},
+	},
+	{
 		name: "lease counted from receipt",
 		file: "cluster/leaserounds.go",
 		edits: []edit{{
