@@ -96,6 +96,8 @@ func (r bodyReader) value(v reflect.Value, text bool) {
 		v.SetString(r.Text())
 	case kind == reflect.Int64:
 		v.SetInt(r.integer())
+	case kind == reflect.Uint64:
+		v.SetUint(r.unsigned())
 	case kind == reflect.Bool:
 		v.SetBool(r.Bool())
 	case kind == reflect.Pointer:
@@ -172,6 +174,14 @@ func (r bodyReader) integer() int64 {
 		r.Fail("is %.40s; it must be a whole number between %d and %d", text, int64(math.MinInt64), int64(math.MaxInt64))
 	}
 	return n
+}
+
+func (r bodyReader) unsigned() uint64 {
+	n := r.integer()
+	if n < 0 {
+		r.Fail("is %d; it must not be negative", n)
+	}
+	return uint64(n)
 }
 
 // appendStrings reads null, or an array of at most limit strings.
