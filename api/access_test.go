@@ -37,6 +37,7 @@ var ownership = []struct{ kind, any, owner string }{
 	{"auditor", "auditor", ""},
 	{"approver", "approver", ""},
 	{"runtime", "runtime", "runtime of the agent"},
+	{"gateway", "gateway", "gateway of the application"},
 	{"agent", "agent", "the agent"},
 	{"application", "application", "the application"},
 	{"user", "user", "the user"},
@@ -59,6 +60,11 @@ func newCallers(t *testing.T) *callers {
 			made.Agents = []string{"summary-agent"}
 			c.g.addToken(t, "dpt_other-runtime", made)
 			made.Agents = []string{"inbox-assistant"}
+		}
+		if role == identity.RoleGateway {
+			made.Applications = []string{"zendesk"}
+			c.g.addToken(t, "dpt_other-gateway", made)
+			c.others["gateway"], made.Applications = token("dpt_other-gateway"), []string{"gmail"}
 		}
 		c.g.addToken(t, "dpt_"+string(role), made)
 	}
@@ -109,6 +115,8 @@ func (c *callers) request(r *Route) (path string, body any, owned bool) {
 		body = wire.AuditEvent{SessionID: c.session().SessionID, Tool: "send", Decision: "allowed"}
 	case "evaluateAccess", "evaluateManyAccesses":
 		body = fmt.Sprintf(`{"subject":{"type":"session","id":%q},"action":{"name":"can_read"},"resource":{"type":"application","id":"gmail"}}`, c.session().AccessToken)
+	case "decideCall":
+		body = wire.GatewayCall{ID: "c", Gateway: "g", Token: c.session().AccessToken, Application: "gmail", Tool: "send"}
 	case "requestApproval":
 		body = `{"agent_id":"inbox-assistant","trigger_reason":"please"}`
 	case "getApproval":

@@ -23,5 +23,5 @@ func TestExamplesOfTheManualAreValid(t *testing.T) {
 		examples++
 		require.Empty(t, faults(t, text), text)
 	}
-	require.Equal(t, 3, examples)
+	require.Equal(t, 4, examples)
 }

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Dict, Iterator, Mapping, Optional
+from dataclasses import asdict
+from typing import Any, Dict, Iterator, Mapping, Optional, Sequence
 
 from ._credentials import Credentialed
 from ._resource import Names, at, given, names, revision
-from .models import Application, Deleted
+from .models import Application, DeclaredArgument, Deleted
 
 
 class Applications(Credentialed):
@@ -27,12 +28,15 @@ class Applications(Credentialed):
         idempotency_key: Optional[str] = None,
         hashed_handles: Optional[bool] = None,
         signing_alg: Optional[str] = None,
+        addresses: Optional[Names] = None,
+        arguments: Optional[Sequence[DeclaredArgument]] = None,
     ) -> Application:
         """Creates an application. ``audience`` is an absolute URI, the ``aud`` of the tokens meant for it; ``scopes``
         belong to it and to no other. ``verification`` is ``online``, or ``offline`` where it checks tokens without
         asking a node. With ``hashed_handles`` it may follow revocations by hashes only, without the names of agents and
         people. ``signing_alg`` is how its tokens are signed: ``EdDSA``, or ``ES256`` for platforms that can't verify
-        that. ``with_secret`` also makes a credential, whose secret is in the answer, once."""
+        that. ``with_secret`` also makes a credential, whose secret is in the answer, once. ``addresses`` are further URIs
+        that clients may request it by. ``arguments`` declares the arguments of its tools that policies may read."""
         body: Dict[str, Any] = given(
             {
                 "name": name,
@@ -43,6 +47,8 @@ class Applications(Credentialed):
                 "verification": verification,
                 "hashed_handles": hashed_handles,
                 "signing_alg": signing_alg,
+                "addresses": names("addresses", addresses),
+                "arguments": [asdict(argument) for argument in arguments] if arguments else None,
             }
         )
         query = {"credentials": "secret" if with_secret else None}

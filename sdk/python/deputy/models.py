@@ -280,6 +280,16 @@ class Principal:
 
 
 @dataclass(frozen=True)
+class DeclaredArgument:
+    """An argument of a tool that policies may read."""
+
+    tool: str
+    name: str
+    type: str  # string, bool, long, decimal or set
+    required: bool = wire(default=False)
+
+
+@dataclass(frozen=True)
 class Application:
     """A downstream system that agents call."""
 
@@ -298,6 +308,8 @@ class Application:
     hashed_handles: bool = wire(default=False)
     signing_alg: str = wire(default="EdDSA")
     signing_alg_from: Optional[datetime] = wire(reading.time, default=None)  # where it takes effect later than it was set
+    addresses: List[str] = wire(default_factory=list)
+    arguments: List[DeclaredArgument] = wire(reading.many(DeclaredArgument), default_factory=list)
 
 
 @dataclass(frozen=True)
