@@ -50,7 +50,7 @@ func newHot(t testing.TB) *hot {
 	}
 	g.setUp(t, fsm.CreateApplication{Application: identity.Application{
 		Name: "zendesk", Audience: "https://zendesk.example.com", Scopes: "zendesk.tickets.assign zendesk.tickets.read",
-		Verification: identity.VerifyOnline, Credentials: credential(1, "dps_application"),
+		Verification: identity.VerifyOnline, Credentials: credential(1, "dps_application"), Addresses: []string{"https://gateway.example.com/zendesk"},
 	}})
 	g.setUp(t, fsm.CreateAgent{Agent: identity.Agent{
 		Name: "support-triage-agent", Type: identity.AgentAutonomous, MaxSessionSeconds: 3600, Status: identity.StatusActive,
@@ -126,8 +126,9 @@ func TestHotPathAllocations(t *testing.T) {
 		form                []byte
 		most                float64
 	}{
-		"mint":       {"/oauth2/token", h.agent, []byte("grant_type=client_credentials"), mintAllocations},
-		"introspect": {"/oauth2/introspect", h.application, h.introspection(), introspectAllocations},
+		"mint":            {"/oauth2/token", h.agent, []byte("grant_type=client_credentials"), mintAllocations},
+		"mint by address": {"/oauth2/token", h.agent, []byte("grant_type=client_credentials&resource=https://gateway.example.com/zendesk"), mintAllocations + 1},
+		"introspect":      {"/oauth2/introspect", h.application, h.introspection(), introspectAllocations},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx := request(hotPath.path, hotPath.authorization, hotPath.form)
@@ -264,5 +265,25 @@ func BenchmarkHandlerCheck(b *testing.B) {
 	for b.Loop() {
 		ctx.Response.Reset()
 		handler(ctx)
+	}
+}
+
+func BenchmarkToolDecision(b *testing.B) {
+	h := newHot(b)
+	for _, route := range []struct{ name, path, body string }{
+		{"gateway", wire.CallDecisionsPath, `{"id":"c","gateway":"g","token":%q,"application":"zendesk","tool":"t","arguments":{"n":1}}`},
+		{"authzen", evaluationPath, `{"subject":{"type":"token","id":%q},"action":{"name":"CallTool"},
+			"resource":{"type":"tool","id":"t","properties":{"application":"zendesk","arguments":"{\"n\":1}"}}}`},
+	} {
+		b.Run(route.name, func(b *testing.B) {
+			ctx, handler := request(route.path, "SSWS "+h.root, fmt.Appendf(nil, route.body, h.token)), h.api.Handler()
+			ctx.Request.Header.SetContentType(ContentTypeJSON)
+			b.ReportAllocs()
+			for b.Loop() {
+				ctx.Response.Reset()
+				handler(ctx)
+			}
+			require.Contains(b, string(ctx.Response.Body()), ":true")
+		})
 	}
 }

@@ -132,6 +132,7 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	patch("patchSettings", "/settings", `{"lease_milliseconds":5000}`, "admin patchSettings allowed settings")
 	pass := ok[wire.JoinToken](write("createJoinToken", "POST", "/cluster/join-tokens", nil, "cluster createJoinToken allowed cluster/join-tokens/jtk_*"), 201)
 	write("deleteJoinToken", "DELETE", "/cluster/join-tokens/"+pass.ID, nil, "cluster deleteJoinToken allowed cluster/join-tokens/jtk_*")
+	write("decideCall", "POST", "/calls/decisions", wire.GatewayCall{ID: fmt.Sprint("ask-", s.asks+1), Gateway: "g1", Token: session.AccessToken, Application: "gmail", Tool: "send"}, "proxy CallTool allowed applications/gmail")
 	const instance = "0123456789abcdef"
 	write("registerGateway", "POST", "/gateways", wire.GatewayRegistration{Instance: instance, Name: "g1", Applications: []string{"gmail"}}, "admin registerGateway allowed gateways")
 	write("forgetGateway", "POST", "/gateways/"+instance+"/forget", nil, "admin forgetGateway allowed gateways/"+instance)

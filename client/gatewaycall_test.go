@@ -5,12 +5,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/test/virtualtime"
 )
 
 // pausedFirstNode never responds at port 1, and allows every call at other ports.
@@ -25,7 +25,7 @@ func (pausedFirstNode) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestAPausedNodeDelaysOnlyOneDecision(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c, err := New(Options{Addresses: []string{"127.0.0.1:1", "127.0.0.1:2"}, Transport: pausedFirstNode{}})
 		require.NoError(t, err)
 		call, start := new(wire.GatewayCall), time.Now()

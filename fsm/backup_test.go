@@ -332,3 +332,30 @@ func TestReplicasAgreeThroughARestore(t *testing.T) {
 func isBroken(err error) bool {
 	return errors.Is(err, ErrSnapshotCorrupt) || errors.Is(err, ErrSnapshotForeign) || errors.Is(err, ErrSnapshotVersion)
 }
+
+func TestBackupKeepsWhatGatewaysNeed(t *testing.T) {
+	old := backedUp(t)
+	application := CreateApplication{identity.Application{
+		Name: "bank", Audience: "urn:bank", Verification: identity.VerifyOnline, Addresses: []string{"https://gateway.example/bank"},
+		Arguments: []identity.Argument{{Tool: "pay", Name: "amount", Type: identity.ArgumentLong, Required: true}},
+	}}
+	token := CreateAPIToken{identity.APIToken{
+		ID: testID(identity.PrefixAPIToken, 3), Name: "g", Hash: secret(904), Roles: []identity.Role{identity.RoleGateway}, Applications: []string{"bank"},
+	}}
+	require.Equal(t, []Format{2, 2}, []Format{Needs(application), Needs(token)})
+	made := must1[*identity.Application](old, application)
+	must1[*identity.APIToken](old, token)
+	bare := *made
+	bare.Arguments = nil
+	require.NotEqual(t, hashRow(made), hashRow(&bare))
+
+	file, _ := backupOf(t, old)
+	m := fresh(t)
+	require.NoError(t, m.restore(file))
+	restored, ok := m.fsm.View().ApplicationByAudience("https://gateway.example/bank")
+	require.True(t, ok)
+	require.Equal(t, made.Arguments, restored.Arguments)
+	guard, ok := m.fsm.View().APIToken(token.APIToken.ID)
+	require.True(t, ok)
+	require.True(t, guard.MayGuard("bank"))
+}

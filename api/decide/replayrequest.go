@@ -35,6 +35,8 @@ func (r *replay) again(e *audit.Entry) (decision, skipped) {
 	switch {
 	case e.Kind == audit.KindAdmin && e.Action != api.ActionLend && e.Action != "createDelegation" && e.Action != "bulk":
 		return nil, irrelevant
+	case e.Kind == audit.KindTool && e.Action == wire.ActionCallTool && strings.HasPrefix(e.Detail, "gateway "):
+		return nil, irrelevant // the outcome of a call; its decision has its own record
 	case e.Kind == audit.KindTool:
 		return nil, isElsewhere
 	case e.Decision == audit.Denied && !byPolicy(identity.Code(e.Reason)):

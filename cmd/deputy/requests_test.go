@@ -58,6 +58,13 @@ func TestCommandsSayWhatTheAPIUnderstands(t *testing.T) {
 		{[]string{"agent", "delete", "a-1", "--reason", "old"}, "DELETE /api/v1/agents/a-1?reason=old", ""},
 		{[]string{"agent", "delete", "a-1", "--if-revision", "7"}, "DELETE /api/v1/agents/a-1?if_revision=7", ""},
 		{[]string{"application", "update", "z", "--description", "d", "--if-revision", "7"}, "PATCH /api/v1/applications/z?if_revision=7", `{"description":"d"}`},
+		{
+			[]string{"application", "update", "z", "--address", "https://g/z", "--argument", "a:b:to.id=long,required"},
+			"PATCH /api/v1/applications/z",
+			`{"addresses":["https://g/z"],"arguments":[{"tool":"a:b","name":"to.id","type":"long","required":true}]}`,
+		},
+		{[]string{"application", "update", "z", "--argument", ""}, "PATCH /api/v1/applications/z", `{"arguments":null}`},
+		{[]string{"api-token", "create", "g", "--role", "gateway", "--application", "a,b"}, "POST /api/v1/api-tokens", `{"name":"g","roles":["gateway"],"applications":["a","b"]}`},
 		{[]string{"application", "update", "z", "--signing-alg", "ES256", "--force", "--if-revision", "7"}, "PATCH /api/v1/applications/z?force=true&if_revision=7", `{"signing_alg":"ES256"}`},
 		{
 			[]string{"application", "update", "z", "--audience", "https://z", "--scope", "", "--tag", "a,b", "--hashed-handles=false"},

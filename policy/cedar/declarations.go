@@ -89,7 +89,7 @@ func CheckDeclared(p *identity.Policy, applications iter.Seq[*identity.Applicati
 	if len(faults) == 0 {
 		return nil
 	}
-	return invalidPolicy(p, faults...).WithHint("`deputy application get NAME` lists the declared arguments")
+	return invalidPolicy(p, faults...).WithHint("--argument replaces the whole list; `deputy application get NAME` shows the declarations to repeat")
 }
 
 // checkDeclared requires a declaration that the statement reads, and one for each tool and application that it names.

@@ -210,6 +210,12 @@ class Requests(unittest.TestCase):
                 "POST /api/v1/applications",
                 {"name": "z", "audience": "https://z", "scopes": ["x"], "tags": ["t"], "verification": "offline"},
             ),
+            (
+                lambda c: c.applications.create("z", audience="urn:z", arguments=[deputy.DeclaredArgument("t", "n", "long")]),
+                APPLICATION,
+                "POST /api/v1/applications",
+                {"name": "z", "audience": "urn:z", "arguments": [{"tool": "t", "name": "n", "type": "long", "required": False}]},
+            ),
             (lambda c: c.applications.get("z"), APPLICATION, "GET /api/v1/applications/z", None),
             (
                 lambda c: c.applications.update("z", {"tags": []}),
