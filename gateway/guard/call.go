@@ -48,6 +48,16 @@ func (c *Call) Context() context.Context { return c.open.Context() }
 // Cancel ends the call's context.
 func (c *Call) Cancel(cause error) { c.open.Cancel(cause) }
 
+// EndAtShutdown marks a call that no agent waits for. A shutdown ends it at once, like a listening stream.
+func (c *Call) EndAtShutdown() {
+	l := c.route.guard.load
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.listening = true; l.idle != nil {
+		c.Cancel(errShutdown)
+	}
+}
+
 // AwaitLease must precede each write to the agent. It blocks while the gateway has no lease, and fails if the call must end.
 func (c *Call) AwaitLease() error { return c.open.AwaitLease() }
 

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -19,6 +20,8 @@ type Exchange struct {
 	Path  string // decoded; it is appended to the upstream's path
 	Query string // encoded; it replaces the upstream's query
 	Body  []byte
+	// Context, a child of the call's context, closes the connection to the tool without ending the call.
+	Context context.Context
 	// Header changes the request's headers, after the removal of hop-by-hop headers and before the secret is added.
 	Header func(http.Header)
 	// Response may change the response and replace its body. An error ends the call; a *guard.Refusal explains that to the agent.
@@ -59,7 +62,7 @@ func (c *Call) Forward(w http.ResponseWriter, r *http.Request, x *Exchange) Resu
 
 	var interrupting sync.WaitGroup
 	interrupting.Add(1)
-	disarm := context.AfterFunc(c.Context(), func() {
+	disarm := context.AfterFunc(cmp.Or(x.Context, c.Context()), func() {
 		defer interrupting.Done()
 		c.conn.close()
 		f.agent.hurry()
@@ -116,7 +119,7 @@ func (f *forwarding) rewrite(p *httputil.ProxyRequest) {
 	if len(x.Body) > 0 {
 		out.Body = io.NopCloser(bytes.NewReader(x.Body))
 	}
-	f.identify(out.Header)
+	Identify(out.Header, f.Call.Call)
 	if x.Header != nil {
 		x.Header(out.Header)
 	}

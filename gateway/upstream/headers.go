@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/gateway/guard"
 )
 
 // withheld reports whether a request header stays at the gateway: credentials, claims about the caller, and headers that make
@@ -22,8 +23,8 @@ func withheld(name string) bool {
 		strings.ContainsAny(name, "_.") && !strings.HasPrefix(name, "Mcp-Param-")
 }
 
-// identify replaces the agent's credentials with its checked identity.
-func (c *Call) identify(h http.Header) {
+// Identify replaces the agent's credentials with its checked identity.
+func Identify(h http.Header, c *guard.Call) {
 	for name, values := range h {
 		if withheld(name) || slices.ContainsFunc(values, c.Caller.Exposes) {
 			delete(h, name)

@@ -91,24 +91,33 @@ func (c *Call) connect(ctx context.Context) *guard.Refusal {
 }
 
 // Post sends a message of the gateway's own, such as a cancellation, and returns the status. ctx must have a deadline.
-func (u *Upstream) Post(ctx context.Context, header http.Header, body []byte) (int, error) {
+func (u *Upstream) Post(ctx context.Context, header http.Header, body []byte) (status int, err error) {
+	err = u.Ask(ctx, header, body, func(response *http.Response) error {
+		// A server may take a closed connection for a cancellation of this message.
+		_, _ = io.CopyN(io.Discard, response.Body, maxResponseHead)
+		status = response.StatusCode
+		return nil
+	})
+	return status, err
+}
+
+// Ask is like Post, but passes the response to read.
+func (u *Upstream) Ask(ctx context.Context, header http.Header, body []byte, read func(*http.Response) error) error {
 	c := &Call{upstream: u}
 	if refusal := c.connect(ctx); refusal != nil {
-		return 0, refusal
+		return refusal
 	}
 	defer c.conn.close()
 	defer context.AfterFunc(ctx, c.conn.close)()
 	request, err := http.NewRequest(http.MethodPost, u.o.URL.String(), bytes.NewReader(body))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	request.Header = header.Clone()
 	c.addSecret(request.Header)
 	response, err := c.conn.roundTrip(request)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	// A server may take a closed connection for a cancellation of this message.
-	_, _ = io.CopyN(io.Discard, response.Body, maxResponseHead)
-	return response.StatusCode, nil
+	return read(response)
 }

@@ -201,6 +201,11 @@ var layers = []layer{
 		reason:    "it forwards only what the guard has admitted, and knows no protocol above HTTP",
 	},
 	{
+		dir:       "gateway/mcp",
+		mayImport: []string{"identity", "api/wire", "gateway/guard", "gateway/upstream", "internal/strictjson"},
+		reason:    "it reads MCP messages, and leaves tokens, decisions and records to the guard",
+	},
+	{
 		dir:       "node",
 		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "receipt", "api", "api/wire", "internal/privatefile"},
 		reason:    "the protocols between members implement the ports of api; they know neither its handlers nor the configuration file",
