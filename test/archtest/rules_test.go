@@ -206,6 +206,11 @@ var layers = []layer{
 		reason:    "it reads MCP messages, and leaves tokens, decisions and records to the guard",
 	},
 	{
+		dir:       "gateway",
+		mayImport: []string{"identity", "api/wire", "client", "gateway/guard", "gateway/upstream", "gateway/mcp", "internal/ops", "internal/tlsfiles", "internal/textfile", "internal/strictjson"},
+		reason:    "a gateway has no privileges of its own, so it reaches the cluster only as a client",
+	},
+	{
 		dir:       "node",
 		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "receipt", "api", "api/wire", "internal/privatefile"},
 		reason:    "the protocols between members implement the ports of api; they know neither its handlers nor the configuration file",
@@ -241,13 +246,18 @@ var layers = []layer{
 	},
 	{
 		dir:       "cmd/deputy",
-		mayImport: []string{"identity", "policy", "policy/cedar", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine"},
+		mayImport: []string{"identity", "policy", "policy/cedar", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine", "gateway"},
 		reason:    "the command turns flags into options and answers into text; what it needs of the inner packages it asks of server or over the wire",
 	},
 	{
 		dir:       "test/testcluster",
 		mayImport: []string{"identity", "cluster", "api/wire", "client", "server"},
 		reason:    "a cluster in one process starts what an operator starts; reaching around server would test something else",
+	},
+	{
+		dir:       "test/testgateway",
+		mayImport: []string{"gateway", "test/testcluster"},
+		reason:    "it starts what an operator starts",
 	},
 	{
 		dir:    "test/testbinary",
@@ -358,7 +368,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "github.com/stretchr/testify",
-		users:     []string{"test/testcluster", "test/faults", "test/testcert"},
+		users:     []string{"test/testcluster", "test/faults", "test/testcert", "test/testgateway"},
 		alsoTests: true,
 		reason:    "it is for tests and must not end up in the binary",
 	},
@@ -409,7 +419,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "testing",
-		users:     []string{"test/testcluster", "test/faults", "test/virtualtime", "test/testcert"},
+		users:     []string{"test/testcluster", "test/faults", "test/virtualtime", "test/testcert", "test/testgateway"},
 		alsoTests: true,
 		reason:    "a binary that imports testing has its flags",
 	},
