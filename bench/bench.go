@@ -4,8 +4,8 @@
 // does only the unavoidable work. Deputy's targets are ratios to those, from the same run, core and generator. Machines
 // are noisy, so the subjects take turns in short rounds, and the median of the rounds' ratios counts.
 //
-// Run and Writes measure throughput with closed loads. Drive and MeasureLatency measure latency with open loads.
-// All four work on a testbed: servers, a fixture, and generators from package load. After an interrupt or a failed
+// Run, Writes and Gateway measure throughput with closed loads. Drive and MeasureLatency measure latency with open loads.
+// They all work on a testbed: servers, a fixture, and generators from package load. After an interrupt or a failed
 // cleanup they return the result so far together with the error.
 package bench
 

@@ -65,8 +65,10 @@ func (f *fixture) audience() string { return "https://" + f.prefix + "app.deputy
 // scopes contain the run's name, because a scope belongs to only one application.
 func (f *fixture) scopes() identity.Scopes {
 	name := strings.TrimSuffix(f.prefix, "-")
-	return identity.Scopes(name + ".tickets.assign " + name + ".tickets.read")
+	return identity.Scopes(name + ".tickets.assign " + f.readScope())
 }
+
+func (f *fixture) readScope() string { return strings.TrimSuffix(f.prefix, "-") + ".tickets.read" }
 
 // install creates the application and the agent.
 func (f *fixture) install(ctx context.Context, alg identity.SigningAlg) error {

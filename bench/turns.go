@@ -45,6 +45,10 @@ type subject struct {
 	op      load.Operation
 	server  *process // whose CPU time is measured; may be nil
 
+	connections int // 0: those of the schedule
+
+	// after, if set, completes each turn.
+	after func(context.Context, *load.Sample) error
 	// before, if set, runs before each turn and is not measured.
 	before func(context.Context, time.Duration) error
 	// run takes one turn. The default is a closed load of op on the nodes.
@@ -55,6 +59,7 @@ type subject struct {
 	total     load.Sample
 	serverCPU time.Duration
 	rates     []float64 // of the finished rounds
+	medians   []float64 // their p50 latencies, in nanoseconds
 }
 
 // ceilingSubject sends the requests of op to a ceiling, and checks only the status.
@@ -76,8 +81,9 @@ func (b *testbed) warmUp(ctx context.Context, plan *schedule) (err error) {
 	for _, s := range plan.subjects {
 		s.total.Operations = []*load.Tally{load.NewTally(s.name)}
 		if s.run == nil {
-			nodes := s.nodes[:min(len(s.nodes), plan.Connections)]
-			s.generator, err = b.generator(load.Plan{Nodes: nodes, Operations: []load.Operation{s.op}, Connections: plan.Connections, Timeout: plan.timeout})
+			connections := cmp.Or(s.connections, plan.Connections)
+			nodes := s.nodes[:min(len(s.nodes), connections)]
+			s.generator, err = b.generator(load.Plan{Nodes: nodes, Operations: []load.Operation{s.op}, Connections: connections, Timeout: plan.timeout})
 			if err != nil {
 				return err
 			}
@@ -111,9 +117,10 @@ func (b *testbed) takeTurns(ctx context.Context, plan *schedule) error {
 			}
 			t := sample.Operations[0]
 			s.rates = append(s.rates, t.Rate(sample.Elapsed))
+			s.medians = append(s.medians, float64(t.Latency.ValueAtPercentile(50)))
 			b.Progress.Show(report.Tick{
 				Phase: fmt.Sprintf("round %d of %d", round+1, plan.Rounds), Subject: s.name, Rate: s.rates[round], Errors: t.Failed,
-				P50: time.Duration(t.Latency.ValueAtPercentile(50)), P99: time.Duration(t.Latency.ValueAtPercentile(99)),
+				P50: time.Duration(s.medians[round]), P99: time.Duration(t.Latency.ValueAtPercentile(99)),
 			})
 		}
 		if plan.afterRound != nil {
@@ -133,6 +140,9 @@ func (s *subject) turn(ctx context.Context, length time.Duration) (_ *load.Sampl
 	}
 	before := s.server.cpu()
 	sample, err := s.run(ctx, length)
+	if err == nil && s.after != nil {
+		err = s.after(ctx, sample)
+	}
 	return sample, s.server.cpu() - before, err
 }
 

@@ -241,7 +241,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "bench",
-		mayImport: []string{"identity", "revocation", "policy", "tokens", "fsm", "cluster", "api", "api/wire", "client", "server", "bench/load", "bench/result", "bench/report", "internal/machine"},
+		mayImport: []string{"identity", "revocation", "policy", "tokens", "fsm", "cluster", "api", "api/wire", "client", "server", "gateway", "bench/load", "bench/result", "bench/report", "internal/machine"},
 		reason:    "a benchmark measures the parts and the whole from outside; nothing but the command stands above it (of cluster it takes the figures of the protocols that it simulates)",
 	},
 	{
