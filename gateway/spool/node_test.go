@@ -11,13 +11,13 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/api/wire"
-	"github.com/deputy-id/deputy/bench/load"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/test/testcluster"
@@ -200,7 +200,12 @@ func BenchmarkCall(b *testing.B) {
 	n := newSite(b)
 	s, d := mustOpen(b, n.options(b)), decisionWith(b, n.mint(b))
 	start(b, s, "a busy gateway has other open calls")
-	before := load.SelfCPU()
+	cpu := func() int64 {
+		var used syscall.Rusage
+		require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &used))
+		return used.Utime.Nano() + used.Stime.Nano()
+	}
+	before := cpu()
 	for i := 1; b.Loop(); i++ {
 		d.ID = identity.NewID(identity.PrefixRequest, identity.Instant(i), [10]byte{})
 		ticket, err := s.Start(d)
@@ -213,5 +218,5 @@ func BenchmarkCall(b *testing.B) {
 			require.NoError(b, s.upload(b.Context()))
 		}
 	}
-	b.ReportMetric(float64(load.SelfCPU()-before)/float64(b.N), "cpu-ns/call")
+	b.ReportMetric(float64(cpu()-before)/float64(b.N), "cpu-ns/call")
 }
