@@ -115,6 +115,14 @@ func TestNextNodeIsAskedWhereOneCannotVouchForItself(t *testing.T) {
 	}
 }
 
+func TestDecisionMovesToANodeThatCanRecordIt(t *testing.T) {
+	full, up := newNode(t, problem(503, identity.CodeAuditUnavailable, "")), newNode(t, ok(`{"allowed":true}`))
+	c, _ := newClient(t, full.URL, up.URL)
+	decision, err := c.DecideCall(t.Context(), &wire.GatewayCall{})
+	require.NoError(t, err)
+	require.True(t, decision.Allowed)
+}
+
 func TestOAuthEndpointThatIsUnavailableIsAskedElsewhere(t *testing.T) {
 	unsure := newNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)

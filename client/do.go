@@ -99,7 +99,9 @@ func (c *Client) Do(ctx context.Context, r *Request, out any) (*Answer, error) {
 				c.preferred.Store(int64(n))
 				return answer, nil
 			case errors.As(err, &no):
-				if !no.another(repeatable) {
+				// A write with this code may have been made, and its caller must learn that.
+				unrecorded := no.Code == identity.CodeAuditUnavailable && r.Repeatable && !r.Write
+				if !unrecorded && !no.another(repeatable) {
 					c.preferred.Store(int64(n))
 					return nil, no
 				}
