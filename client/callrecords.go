@@ -15,17 +15,12 @@ const uploadTimeout = 5 * time.Second
 
 // UploadCallRecords sends one encoded batch from a gateway's spool. After an error, send it again.
 func (c *Client) UploadCallRecords(ctx context.Context, batch []byte) (*wire.CallRecordsReceipt, error) {
-	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
-	defer cancel()
-	first, out := c.preferred.Load(), new(wire.CallRecordsReceipt)
+	out := new(wire.CallRecordsReceipt)
 	_, err := c.Do(ctx, &Request{
-		Method: http.MethodPost, Path: "/api/v1/calls/records", Repeatable: true,
+		Method: http.MethodPost, Path: "/api/v1/calls/records", Repeatable: true, failover: uploadTimeout,
 		Body: json.RawMessage(batch), ContentType: "application/octet-stream",
 	}, out)
-	switch {
-	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		c.preferred.CompareAndSwap(first, (first+1)%int64(len(c.addresses)))
-	case err == nil && out.Node == "":
+	if err == nil && out.Node == "" {
 		err = errors.New("the response to an upload is not a node's receipt; check the cluster's addresses")
 	}
 	return orNil(out, err)
