@@ -23,7 +23,7 @@ On SIGINT or SIGTERM, it refuses new calls and lets open calls finish. SIGHUP re
 docs/gateway.md describes the configuration.`,
 		Example: `  deputy gateway --config gateway.yaml --check
   deputy gateway --config gateway.yaml`,
-	}, a.gatewayList(), a.gatewayForget())
+	}, a.gatewayExec(), a.gatewayList(), a.gatewayForget())
 	help := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {

@@ -302,6 +302,9 @@ func late(ctx context.Context, err error, within time.Duration) error {
 }
 
 func (a *app) exitCode(err error) int {
+	if code, ok := errors.AsType[serverExit](err); ok {
+		return int(code)
+	}
 	switch {
 	case err == nil:
 		return exitDone

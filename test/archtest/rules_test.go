@@ -206,6 +206,11 @@ var layers = []layer{
 		reason:    "it reads MCP messages, and leaves tokens, decisions and records to the guard",
 	},
 	{
+		dir:       "gateway/stdio",
+		mayImport: []string{"identity", "client", "gateway/guard", "gateway/mcp", "gateway/spool"},
+		reason:    "it adds pipes and a child process to package mcp, so both transports enforce the same rules",
+	},
+	{
 		dir:       "gateway",
 		mayImport: []string{"identity", "api/wire", "client", "gateway/guard", "gateway/upstream", "gateway/mcp", "internal/ops", "internal/tlsfiles", "internal/textfile", "internal/strictjson"},
 		reason:    "a gateway has no privileges of its own, so it reaches the cluster only as a client",
@@ -246,7 +251,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "cmd/deputy",
-		mayImport: []string{"identity", "policy", "policy/cedar", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine", "gateway"},
+		mayImport: []string{"identity", "policy", "policy/cedar", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine", "gateway", "gateway/mcp", "gateway/stdio", "internal/textfile"},
 		reason:    "the command turns flags into options and answers into text; what it needs of the inner packages it asks of server or over the wire",
 	},
 	{
