@@ -43,6 +43,7 @@ func TestOnlyARegisteredGatewayGetsLeases(t *testing.T) {
 	require.Equal(t, 404, n.send("POST", process+"/lease", "{}", own).Status)
 	require.Empty(t, ok[[]wire.Gateway](n.send("GET", path, nil), 200))
 
+	require.Contains(t, string(n.send("POST", process+"/lease", `{"acknowledged":-1}`, own).Body), "must not be negative")
 	for pointer, body := range map[string]any{
 		"/instance":       wire.GatewayRegistration{Instance: "short", Name: "g", Applications: []string{"gmail"}},
 		"/name":           wire.GatewayRegistration{Instance: instance, Name: "g\n", Applications: []string{"gmail"}},
