@@ -132,6 +132,8 @@ func TestCommandsSayWhatTheAPIUnderstands(t *testing.T) {
 		{[]string{"token", "explain", "tok", "--scope", "a", "--scope", "b", "--audience", "z"}, "POST /api/v1/tokens/explain", `{"token":"tok","audience":"z","scope":"a b"}`},
 		{[]string{"cluster", "members"}, "GET /api/v1/cluster/members", ""},
 		{[]string{"cluster", "join-token", "--duration", "1h"}, "POST /api/v1/cluster/join-tokens", `{"duration_seconds":3600}`},
+		{[]string{"gateway", "list"}, "GET /api/v1/gateways", ""},
+		{[]string{"gateway", "forget", "abc"}, "POST /api/v1/gateways/abc/forget", ""},
 		{[]string{"cluster", "drain", "n4"}, "POST /api/v1/cluster/members/n4/drain", `{"draining":true}`},
 		{[]string{"cluster", "drain", "n4", "--undo"}, "POST /api/v1/cluster/members/n4/drain", `{"draining":false}`},
 		{[]string{"cluster", "remove", "n4", "--reason", "r"}, "DELETE /api/v1/cluster/members/n4?reason=r", ""},
