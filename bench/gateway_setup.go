@@ -18,7 +18,7 @@ import (
 const (
 	toolName      = "read_ticket"
 	toolArguments = `{"ticket":4711,"fields":"subject,status"}`
-	toolText      = "The printer on the second floor is out of paper."
+	toolText      = "The printer in the sales office is out of paper."
 
 	mcpHeaders = "Accept: application/json, text/event-stream\r\nMCP-Protocol-Version: 2026-07-28\r\n" +
 		"Mcp-Method: tools/call\r\nMcp-Name: " + toolName + "\r\n"
