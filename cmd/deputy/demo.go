@@ -35,14 +35,15 @@ func (a *app) demoCommand() *cobra.Command {
 	d := demo{app: a}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Run three nodes on this machine and walk through an example",
+		Short: "Run three nodes and a gateway on this machine and walk through an example",
 		Long: `Run a cluster of three nodes, each a process with its own data folder, and walk through an example. The example
-mints a session at one node, introspects it at the second and revokes it at the third. Then it kills an agent. It prints
-its commands so that you can copy them. The nodes run until Ctrl-C, and the next run uses the same data.
+mints a session at one node, introspects it at the second and revokes it at the third. Then it kills an agent in the
+middle of a call to an MCP server behind a gateway. It prints its commands so that you can copy them.
+Everything runs until Ctrl-C, and the next run uses the same data.
 
 With --base-port 8400, the nodes listen on 127.0.0.1, ports 8401-8403 (public), 8411-8413 (cluster),
-8421-8423 (metrics and health) and 8431-8433 (gossip). Each node logs to DIR/nX/log. DIR/env contains the
-addresses and an admin token for other terminals.`,
+8421-8423 (metrics and health) and 8431-8433 (gossip). The gateway uses 8404 and 8424. Each process logs to DIR/NAME/log.
+DIR/env contains the addresses and an admin token for other terminals.`,
 		Example: "  deputy demo --dir .deputy",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,8 +65,10 @@ type demo struct {
 	dir      string
 	basePort int
 
-	nodes  []*demoNode
-	cancel context.CancelCauseFunc
+	nodes   []*demoNode
+	gateway *demoChild
+	tools   string // the URL of the MCP server
+	cancel  context.CancelCauseFunc
 }
 
 func (d *demo) run(ctx context.Context) (err error) {
@@ -86,10 +89,16 @@ func (d *demo) run(ctx context.Context) (err error) {
 	ctx, d.cancel = context.WithCancelCause(ctx)
 	defer d.cancel(nil)
 	go parentInterrupted(ctx, func() { d.cancel(context.Canceled) })
-	defer func() { err = errors.Join(err, d.stopNodes()) }()
+	tools, err := serveMailbox()
+	if err != nil {
+		return err
+	}
+	defer tools.Close()
+	d.tools = "http://" + tools.Addr + "/mcp"
+	defer func() { err = errors.Join(err, d.stopChildren()) }()
 
 	err = d.serve(ctx)
-	if cause := context.Cause(ctx); errors.As(cause, new(*nodeDiedError)) {
+	if cause := context.Cause(ctx); errors.As(cause, new(*childDiedError)) {
 		return cause
 	}
 	if ctx.Err() != nil {
@@ -124,11 +133,13 @@ func (d *demo) serve(ctx context.Context) error {
 // prepare checks that all ports are free, and then writes the configurations.
 func (d *demo) prepare() error {
 	for i := 1; i <= demoNodes; i++ {
-		n := newDemoNode(d.dir, i, d.basePort)
-		if port, err := n.checkPorts(); err != nil {
+		d.nodes = append(d.nodes, newDemoNode(d.dir, i, d.basePort))
+	}
+	d.gateway = newDemoGateway(d.dir, d.basePort)
+	for _, c := range d.children() {
+		if port, err := c.checkPorts(); err != nil {
 			return identity.Errorf(identity.CodeConflict, "%v", err).WithHint("%s", d.portHint(port))
 		}
-		d.nodes = append(d.nodes, n)
 	}
 	for _, n := range d.nodes {
 		if err := n.configure(d.nodes); err != nil {
@@ -228,14 +239,26 @@ func (d *demo) connect() error {
 		fmt.Appendf(nil, "export %s=%s\nexport %s=%s\n", envAddress, strings.Join(addresses, ","), envToken, token))
 }
 
-// stopNodes stops all running nodes gracefully and waits for them.
-func (d *demo) stopNodes() (err error) {
-	running := slices.DeleteFunc(slices.Clone(d.nodes), func(n *demoNode) bool { return !n.running() })
+// children returns the nodes, and then the gateway.
+func (d *demo) children() (all []*demoChild) {
+	for _, n := range d.nodes {
+		all = append(all, &n.demoChild)
+	}
+	return append(all, d.gateway)
+}
+
+// stopChildren stops all running processes gracefully and waits for them.
+func (d *demo) stopChildren() (err error) {
+	running := slices.DeleteFunc(d.children(), func(c *demoChild) bool { return !c.running() })
 	if len(running) == 0 {
 		return nil
 	}
 	began := time.Now()
 	fmt.Fprint(d.out, "\nstopping ")
+	if d.gateway.running() { // it needs the nodes to upload its records and to deregister
+		d.gateway.terminate()
+		<-d.gateway.exited.Done()
+	}
 	for _, n := range running {
 		n.terminate()
 		fmt.Fprintf(d.out, "%s ", n.id)
@@ -243,7 +266,7 @@ func (d *demo) stopNodes() (err error) {
 	for _, n := range running {
 		<-n.exited.Done()
 		if state := n.command.ProcessState; !state.Success() {
-			err = errors.Join(err, fmt.Errorf("node %s did not stop cleanly (%s); see %s", n.id, state, n.path("log")))
+			err = errors.Join(err, fmt.Errorf("%s did not stop cleanly (%s); see %s", n.title, state, n.path("log")))
 		}
 	}
 	fmt.Fprintf(d.out, "- done after %s\n", rounded(time.Since(began)))

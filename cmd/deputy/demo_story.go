@@ -30,7 +30,7 @@ type story struct {
 
 func (d *demo) runExample(ctx context.Context) error {
 	s := &story{demo: d, ctx: ctx}
-	for _, chapter := range []func(){s.setUp, s.revokeSession, s.killAgent} {
+	for _, chapter := range []func(){s.setUp, s.revokeSession, s.startGateway, s.killAgent} {
 		chapter()
 		if s.failure != nil {
 			return fmt.Errorf("the example failed after step %d: %w", s.step, s.failure)
@@ -49,8 +49,8 @@ func (d *demo) runExample(ctx context.Context) error {
     -H "Content-Type: application/json" -d '{"agent_id": "support-triage-agent"}'
 
 Logs are in %[5]s, metrics at http://%[6]s/metrics.
-Ctrl-C stops the nodes. The next run uses the same data.
-`, shellWord(filepath.Join(d.dir, "env")), shellWord(os.Args[0]), d.nodes[0].url(), envToken, filepath.Join(d.dir, "n*", "log"), d.nodes[0].address(opsOffset))
+Ctrl-C stops the nodes and the gateway. The next run uses the same data.
+`, shellWord(filepath.Join(d.dir, "env")), shellWord(os.Args[0]), d.nodes[0].url(), envToken, filepath.Join(d.dir, "*", "log"), d.nodes[0].address(opsOffset))
 	return nil
 }
 
@@ -88,10 +88,10 @@ func (s *story) revokeSession() {
 	s.checkInactive("zendesk")
 }
 
-// killAgent starts a session for a user and kills its agent at another node. An admin's request creates the delegation.
+// killAgent starts a session for a user, and kills its agent during a tool call. An admin's request creates the delegation.
 func (s *story) killAgent() {
 	var session wire.Session
-	s.run(1, &session, "session create --agent inbox-assistant --principal user@company.com --scope gmail.read,gmail.draft --duration 4h --reason",
+	s.run(1, &session, "session create --agent inbox-assistant --principal user@company.com --scope gmail.read --duration 4h --reason",
 		"summarize the inbox")
 	s.save("gmail.token", session.AccessToken)
 	s.printStep("session %s is minted at n1 for inbox-assistant on behalf of user@company.com", session.SessionID)
@@ -99,12 +99,30 @@ func (s *story) killAgent() {
 	claims := s.introspect(3, "gmail", true)
 	s.printStep("introspected at n3 by gmail: active, sub=%s act=%s scope=%q", claims.Subject, actors(claims.Actor), claims.Scope)
 
+	guarded := s.gateway.running()
+	if guarded {
+		s.callTools(session.AccessToken)
+		s.interruptCall(session.AccessToken)
+	} else {
+		s.kill()
+	}
+	s.checkInactive("gmail")
+	if guarded {
+		s.showTrail(session.SessionID)
+	}
+	s.run(2, nil, "agent activate inbox-assistant")
+	s.printLine("    inbox-assistant is activated again: it can start new sessions, and its old tokens stay revoked")
+}
+
+func (s *story) kill() {
 	var kill wire.Kill
 	s.run(2, &kill, "agent kill inbox-assistant --reason demo")
 	s.printStep("agent inbox-assistant is killed at n2: %s", fenceLine(&kill.Stop))
-	s.checkInactive("gmail")
-	s.run(2, nil, "agent activate inbox-assistant")
-	s.printLine("    inbox-assistant is activated again: it can start new sessions, and its old tokens stay revoked")
+	if kill.Receipt != nil {
+		fence, calls, _ := strings.Cut(kill.Receipt.Summary, ". ")
+		s.printLine("    receipt: %s.", fence)
+		s.printLine("             %s", calls)
+	}
 }
 
 // create creates an object, such as "agent inbox-assistant", unless it exists.

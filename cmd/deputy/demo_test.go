@@ -27,7 +27,7 @@ func freeBase(t *testing.T) int {
 	for range 50 {
 		base := 20000 + rand.IntN(12000)
 		free := true
-		for i := 1; i <= demoNodes && free; i++ {
+		for i := 1; i <= demoNodes+1 && free; i++ { // the gateway has the ports of a fourth node
 			_, err := newDemoNode(t.TempDir(), i, base).checkPorts()
 			free = err == nil
 		}
@@ -82,7 +82,7 @@ func (p *demoProcess) ends(t *testing.T) int {
 	}
 }
 
-// pids finds the nodes' processes by their configuration files.
+// pids finds the child processes by their configuration files.
 func (p *demoProcess) pids(t *testing.T) map[string]int {
 	t.Helper()
 	found := map[string]int{}
@@ -94,12 +94,9 @@ func (p *demoProcess) pids(t *testing.T) map[string]int {
 			continue // it has ended
 		}
 		args := strings.Split(string(text), "\x00")
-		for i := 1; i <= demoNodes; i++ {
-			n := newDemoNode(p.dir, i, p.base)
-			if len(args) > 3 && args[1] == "server" && args[3] == n.path("deputy.yaml") {
-				found[n.id], err = strconv.Atoi(filepath.Base(filepath.Dir(entry)))
-				require.NoError(t, err)
-			}
+		if len(args) > 3 && args[2] == "--config" && strings.HasPrefix(args[3], p.dir) {
+			found[filepath.Base(filepath.Dir(args[3]))], err = strconv.Atoi(filepath.Base(filepath.Dir(entry)))
+			require.NoError(t, err)
 		}
 	}
 	return found
@@ -131,7 +128,8 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 	} {
 		require.Contains(t, text, step)
 	}
-	require.Len(t, first.pids(t), demoNodes, "each node is a process")
+	require.Len(t, first.pids(t), demoNodes+1, "each node and the gateway is a process")
+	require.Regexp(t, `(?s)audit trail.* mint .*search_messages.*denied.*create_draft.*watch_inbox: stopped`, text)
 	session := sessionPattern.FindStringSubmatch(text)
 	require.NotNil(t, session)
 
@@ -144,6 +142,7 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 
 	requireReadmeSteps(t, text)
 	requireCommandsWork(t, text)
+	requireReadmeCommandsWork(t)
 
 	// A second demo of the same ports says who has them.
 	rival := startDemo(t, dir, base)
@@ -167,6 +166,7 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 	second.says(t, "Ctrl-C stops the nodes")
 	requireReadmeSteps(t, second.out.String())
 	require.NotContains(t, second.out.String(), "credential create", "the saved secrets are reused")
+	require.NotContains(t, second.out.String(), "api-token create")
 	require.Contains(t, second.out.String(), "agent support-triage-agent exists from an earlier run")
 	require.Contains(t, second.out.String(), "application gmail exists from an earlier run")
 	require.Contains(t, second.out.String(), "n2 was left draining; it serves again")
@@ -184,9 +184,9 @@ func requireReadmeSteps(t *testing.T, output string) {
 	t.Helper()
 	readme, err := os.ReadFile("../../README.md")
 	require.NoError(t, err)
-	sample := regexp.MustCompile(`(?s) 5  session .*?inactive\n`).FindString(string(readme))
+	sample := regexp.MustCompile(`(?s)12  .*?\n16  .*?\n`).FindString(string(readme))
 	require.NotEmpty(t, sample)
-	varying := regexp.MustCompile(`ses_\S+|<?[\d.]+ m?s\b|\d/3`)
+	varying := regexp.MustCompile(`[\dT-]*:\d\d:[\d.]+|<?[\d.]+ m?s\b|\d/3`)
 	require.Contains(t, varying.ReplaceAllString(output, "_"), varying.ReplaceAllString(sample, "_"))
 }
 
@@ -204,6 +204,19 @@ func requireCommandsWork(t *testing.T, output string) {
 			continue
 		}
 		require.NoError(t, err, "%s\n%s", command[1], out)
+	}
+}
+
+// requireReadmeCommandsWork runs the commands that the README suggests after `make run`.
+func requireReadmeCommandsWork(t *testing.T) {
+	t.Helper()
+	readme, err := os.ReadFile("../../README.md")
+	require.NoError(t, err)
+	commands := regexp.MustCompile(`(?m)^    \./bin/deputy (.*)$`).FindAllStringSubmatch(string(readme), -1)
+	require.NotEmpty(t, commands)
+	for _, command := range commands {
+		got := deputy(t, "", strings.Fields(command[1])...)
+		require.Equal(t, exitDone, got.code, "%s\n%s", command[1], got.err)
 	}
 }
 

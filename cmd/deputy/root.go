@@ -342,7 +342,7 @@ func (a *app) printError(err error) {
 		message = "interrupted"
 	}
 	fmt.Fprintf(a.err, "error: %s\n", shareable(message))
-	if died := (*nodeDiedError)(nil); errors.As(err, &died) {
+	if died := (*childDiedError)(nil); errors.As(err, &died) {
 		fmt.Fprintf(a.err, "the last lines of %s:\n", died.log)
 		for line := range strings.Lines(died.tail) {
 			fmt.Fprintf(a.err, "  %s\n", shareable(strings.TrimSpace(line)))
