@@ -58,7 +58,7 @@ SERIAL_TESTS = $(shell grep -L 't\.Parallel' api/*_test.go | grep -vE '/(access|
 	xargs sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/^\1$$/p')
 
 # Packages with guarantees that span goroutines or nodes.
-CONCURRENT := ./revocation/... ./receipt/... ./proofs/... ./tokens/... ./fsm/... ./cluster/... ./api/... ./node/... ./server/...
+CONCURRENT := ./revocation/... ./receipt/... ./proofs/... ./tokens/... ./fsm/... ./cluster/... ./api/... ./node/... ./server/... ./gateway/...
 
 # The go command stamps nothing in a second worktree of a repository.
 COMMIT := $(shell git rev-parse --short=12 HEAD 2>/dev/null | tr -d '\n' && (git diff --quiet HEAD 2>/dev/null || echo +changes))

@@ -192,7 +192,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "gateway/guard",
-		mayImport: []string{"identity", "api/wire", "client", "tokens", "gateway/uplink", "gateway/spool", "internal/forwarded"},
+		mayImport: []string{"identity", "api/wire", "client", "tokens", "gateway/uplink", "gateway/spool", "internal/forwarded", "internal/metricset"},
 		reason:    "one admission serves all transports, so it knows none of them",
 	},
 	{
