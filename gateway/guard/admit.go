@@ -27,6 +27,8 @@ type Request struct {
 	Caller *Caller
 	Tool   string
 	Scope  string // that the tool requires; "": the route does not list the tool
+	// AllScopes is set for a message that needs several scopes. A challenge names them all, so one new token is enough.
+	AllScopes []string
 	// Content returns the arguments. It runs only if a node decides, and may be nil.
 	Content func() wire.CallContent
 	// Protocol marks a message that runs no tool, such as a handshake or a list. It needs no scope, decision or record.

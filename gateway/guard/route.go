@@ -93,8 +93,10 @@ func (r *Route) invalidToken(code identity.Code, message string) *Refusal {
 // insufficientScope also names the scopes that the token has, because earlier MCP clients replace their scopes with the challenge's.
 func (r *Route) insufficientScope(request *Request) *Refusal {
 	missing := request.Scope
-	held := slices.DeleteFunc(slices.Clone(r.Scopes), func(scope string) bool { return !request.Caller.Claims.Scopes.Contains(scope) })
+	others := slices.DeleteFunc(slices.Clone(r.Scopes), func(scope string) bool {
+		return scope == missing || !request.Caller.Claims.Scopes.Contains(scope) && !slices.Contains(request.AllScopes, scope)
+	})
 	refusal := Refuse(http.StatusForbidden, identity.CodeScopeNotAllowed, "%.128s requires the scope %s; request a token with that scope", request.Tool, missing)
-	refusal.Challenge = r.challenge("insufficient_scope", append(held, missing)...) + `, error_description="this call requires the scope ` + missing + `"`
+	refusal.Challenge = r.challenge("insufficient_scope", append(others, missing)...) + `, error_description="this call requires the scope ` + missing + `"`
 	return refusal
 }

@@ -86,11 +86,11 @@ func (e *Enforcer) Admit(peer Peer, m *Message, admit func(*guard.Request) (*gua
 	}
 	admitted, refused := admit(&guard.Request{
 		Caller: peer.Caller, Tool: decisive.tool(), Scope: decisive.scope, Protocol: !runs && !lacking, Listening: m.Listens(),
-		Content: func() wire.CallContent { return wire.CallContent{Arguments: m.arguments} },
+		AllScopes: scopesOf(needs), Content: func() wire.CallContent { return wire.CallContent{Arguments: m.arguments} },
 	})
 	if refused != nil {
 		c.forget()
-		return nil, notAdmitted(m, needs, decisive, refused)
+		return nil, notAdmitted(m, decisive, refused)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -60,9 +60,10 @@ type exchange struct {
 	reserved             int               // bytes of the request's body
 
 	in        *buffer
-	answered  bool        // the server's response has arrived
-	delivered bool        // an event with that response was written
-	resumable atomic.Bool // the stream has event ids
+	problem   *guard.Refusal // why the gateway refused the rest of a stream
+	answered  bool           // the server's response has arrived
+	delivered bool           // an event with that response was written
+	resumable atomic.Bool    // the stream has event ids
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 
 	"github.com/deputy-id/deputy/gateway/guard"
 	"github.com/deputy-id/deputy/identity"
@@ -48,10 +47,7 @@ func unknown(what, name string) *Refusal {
 }
 
 // notAdmitted translates the guard's refusal of a message.
-func notAdmitted(m *Message, needs []need, missing need, r *guard.Refusal) *Refusal {
-	if r.Code == identity.CodeScopeNotAllowed && len(needs) > 1 { // one new token must be enough
-		r.Challenge = strings.Replace(r.Challenge, `scope="`+missing.scope+`"`, `scope="`+strings.Join(scopesOf(needs), " ")+`"`, 1)
-	}
+func notAdmitted(m *Message, missing need, r *guard.Refusal) *Refusal {
 	if r.Code != guard.CodeUnknownTool {
 		return Refused(r)
 	}

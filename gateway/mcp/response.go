@@ -2,6 +2,8 @@ package mcp
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -94,6 +96,7 @@ func (f *eventFilter) Read(p []byte) (int, error) {
 			err = f.queue(e)
 		}
 		if err != nil {
+			f.problem, _ = errors.AsType[*guard.Refusal](err)
 			return 0, err
 		}
 	}
@@ -134,10 +137,10 @@ func (f *eventFilter) Close() error {
 // lastEvent explains the early end of a stream.
 func (x *exchange) lastEvent(why *guard.Refusal) (event []byte, final bool) {
 	frame := func(data []byte) []byte { return slices.Concat([]byte("event: message\ndata: "), data, []byte("\n\n")) }
-	switch {
+	switch why = cmp.Or(x.call.Ended(), x.problem, why); {
 	case x.delivered:
 		return nil, true
-	case x.resumable.Load() && x.call.Ended() == nil && x.in.err != nil: // the connection broke, and the client resumes the stream
+	case x.resumable.Load() && x.call.Ended() == nil && x.problem == nil: // the connection broke, and the client resumes the stream
 		return nil, false
 	case x.message.IsRequest():
 		x.resumable.Store(false)
