@@ -261,7 +261,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "test/testgateway",
-		mayImport: []string{"gateway", "test/testcluster"},
+		mayImport: []string{"api/wire", "client", "gateway", "test/testcluster"},
 		reason:    "it starts what an operator starts",
 	},
 	{
