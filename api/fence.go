@@ -60,7 +60,13 @@ func (a *API) fence(c *Call) error {
 	if receipt == nil || err != nil {
 		return nil
 	}
-	if progress.Receipt = <-receipt; progress.Receipt != nil && len(o.handles) > 0 {
+	if progress.Receipt = <-receipt; progress.Receipt == nil {
+		return nil
+	}
+	if !progress.Receipt.Complete { // a client that knows no receipts must not conclude that the agent is stopped
+		o.fence, progress.Fenced = fenceIncomplete, false
+	}
+	if len(o.handles) > 0 {
 		o.receipt = progress.Receipt.Summary
 	}
 	return nil

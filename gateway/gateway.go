@@ -7,11 +7,9 @@ import (
 	"context"
 	"crypto/hkdf"
 	"crypto/sha256"
-	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -34,8 +32,6 @@ const (
 	maxHeaderBytes = 32 << 10 // a token and a DPoP proof need 8 KiB
 	headerTimeout  = 10 * time.Second
 	keepAlive      = 2 * time.Minute // longer than in common load balancers, so that they close first
-	nodeDial       = 2 * time.Second
-	nodeConns      = 256 // idle connections per node
 )
 
 // Options configure a Gateway. Logger may be nil.
@@ -52,7 +48,7 @@ type Gateway struct {
 	tls       tlsfiles.Watcher
 	public    net.Listener
 	ops       net.Listener
-	nodes     *http.Transport
+	nodes     *nodeTransport
 	guard     *guard.Guard
 	upstreams []*upstream.Upstream
 	router    router
@@ -110,15 +106,7 @@ func (g *Gateway) listen(opened *files) (err error) {
 
 func (g *Gateway) openGuard(opened *files) error {
 	c := &g.config
-	dialer := &net.Dialer{Timeout: nodeDial}
-	g.nodes = &http.Transport{
-		DialContext: dialer.DialContext, TLSHandshakeTimeout: nodeDial, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: nodeConns, DisableCompression: true,
-	}
-	if opened.cluster != nil {
-		g.nodes.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-			return (&tls.Dialer{NetDialer: dialer, Config: opened.cluster()}).DialContext(ctx, network, address)
-		}
-	}
+	g.nodes = newNodeTransport(c.Cluster.Addresses, opened.cluster)
 	nodes, err := client.New(client.Options{Addresses: c.Cluster.Addresses, Token: opened.token, UserAgent: "deputy-gateway", Transport: g.nodes})
 	if err != nil {
 		return err

@@ -181,15 +181,20 @@ func TestAStopEndsOpenCallsVisibly(t *testing.T) {
 func TestLimitsAndShutdown(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	g, stop := testgateway.Run(t, s.config(t, "limits: {open_calls: 2, open_calls_per_caller: 1}\ntimeouts: {shutdown: 1m}"))
+	g, stop := testgateway.Run(t, s.config(t, "limits: {open_calls: 3, open_calls_per_caller: 1}\ntimeouts: {shutdown: 1m}"))
 	address, a, b, c, finish := g.URL()+"/crm/files/a", s.agent(t, "crm.read"), s.agent(t, "crm.read"), s.agent(t, "crm.read"), make(chan struct{})
 	s.serve(stream("text/plain", "first ", finish))
 	running := a.open(t, address)
 	a.expect(t, 429, "GET "+address)
 	b.open(t, address)
-	c.expect(t, 503, "GET "+address)
+	s.serve(stream("text/event-stream", "", finish))
+	listening := s.agent(t, "crm.read").open(t, address)
+	refused, _ := c.expect(t, 503, "GET "+address)
+	require.Equal(t, "overloaded", refused.Header.Get("X-Deputy-Refusal"))
 
 	go stop()
+	event, _ := io.ReadAll(listening.Body)
+	require.Contains(t, string(event), "shutting down", "a listening stream does not delay the shutdown")
 	require.Eventually(t, func() bool {
 		response, err := a.send("GET", g.OpsURL()+"/readyz", "")
 		return err == nil && response.Body.Close() == nil && response.StatusCode == 503

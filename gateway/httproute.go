@@ -45,7 +45,15 @@ func (h *httpRoute) serve(w http.ResponseWriter, r *http.Request) *guard.Refusal
 	if refusal != nil {
 		return refusal
 	}
-	result := call.Forward(w, r, &upstream.Exchange{Path: path, Query: r.URL.RawQuery, Body: body, LastEvent: errorEvent})
+	result := call.Forward(w, r, &upstream.Exchange{
+		Path: path, Query: r.URL.RawQuery, Body: body, LastEvent: errorEvent,
+		Response: func(response *http.Response) error {
+			if r.Method == http.MethodGet && strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream") {
+				call.Listen()
+			}
+			return nil
+		},
+	})
 	call.Finish(result.Outcome)
 	return result.Refusal
 }

@@ -83,5 +83,5 @@ func (g *Gateway) release() {
 	if err := g.guard.Close(ctx); err != nil {
 		g.logger.Warn("the cluster did not confirm the shutdown; keep the spool for the next start", "error", err)
 	}
-	g.nodes.CloseIdleConnections()
+	g.nodes.close()
 }

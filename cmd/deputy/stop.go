@@ -68,12 +68,12 @@ func (a *app) showStop(answer any, stop *wire.Stop, human func(*sheet)) error {
 	if !stop.Committed {
 		a.note("not committed: no majority is reachable. The node has stored the revocation and sent it to all reachable nodes. It commits the revocation when a majority returns")
 	}
-	if a.stop.wait == wire.WaitFenced && !stop.Fenced {
-		return errNotFenced(stop)
-	}
 	if r := stop.Receipt; r != nil && !r.Complete {
 		return fmt.Errorf("not fenced: %d of %d gateways may still accept the revoked tokens; run the command again, or wait until the lease expires",
 			r.Waiting, r.Waiting+r.Expired+r.Acknowledged)
+	}
+	if a.stop.wait == wire.WaitFenced && !stop.Fenced {
+		return errNotFenced(stop)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (r *Route) Admit(ctx context.Context, request *Request) (*Call, *Refusal) {
 		decision.Reason = string(refusal.Code)
 	}
 	// The call is open before the last check of its token. A stop therefore either fails that check or finds the call.
-	c := &Call{ID: decision.ID, Caller: request.Caller, route: r, began: time.Now(), listening: request.Listening}
+	c := &Call{ID: decision.ID, Caller: request.Caller, route: r, began: time.Now()}
 	c.open = r.guard.uplink.Open(ctx, request.Caller.Claims)
 	if refusal := r.guard.load.enter(c); refusal != nil {
 		c.open.Close(uplink.Ending{})
@@ -60,8 +60,8 @@ func (r *Route) Admit(ctx context.Context, request *Request) (*Call, *Refusal) {
 		refusal.CallID = c.ID
 		return nil, refusal
 	}
-	if c.listening {
-		c.expiry = time.AfterFunc(time.Until(c.Caller.Claims.ExpiresAt().Time()), func() { c.Cancel(errExpired) })
+	if request.Listening {
+		c.Listen()
 	}
 	return c, nil
 }

@@ -58,6 +58,12 @@ func (c *Call) EndAtShutdown() {
 	}
 }
 
+// Listen sets Request.Listening after the admission.
+func (c *Call) Listen() {
+	c.EndAtShutdown()
+	c.expiry = time.AfterFunc(time.Until(c.Caller.Claims.ExpiresAt().Time()), func() { c.Cancel(errExpired) })
+}
+
 // AwaitLease must precede each write to the agent. It blocks while the gateway has no lease, and fails if the call must end.
 func (c *Call) AwaitLease() error { return c.open.AwaitLease() }
 

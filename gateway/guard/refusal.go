@@ -23,6 +23,9 @@ const (
 	CodeToolError       identity.Code = "tool-error"
 )
 
+// HeaderRefusal contains the code in the gateway's own responses, which distinguishes them from those of a tool.
+const HeaderRefusal = "X-Deputy-Refusal"
+
 // Refusal explains to an agent why its call was not admitted, or why it ended early.
 type Refusal struct {
 	Status    int
@@ -65,6 +68,7 @@ func (r *Refusal) Problem() []byte {
 // SetHeaders sets the headers that do not depend on the format of the body.
 func (r *Refusal) SetHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
+	h.Set(HeaderRefusal, string(r.Code))
 	if r.Challenge != "" {
 		h.Set("WWW-Authenticate", r.Challenge)
 	}

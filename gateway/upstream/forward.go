@@ -56,6 +56,13 @@ type forwarding struct {
 // Forward sends the request and streams the response. When it returns, nothing more of the call can reach the tool.
 func (c *Call) Forward(w http.ResponseWriter, r *http.Request, x *Exchange) Result {
 	u := c.upstream
+	if c.conn.Stale() { // the decision was slow
+		c.conn.Close()
+		if refusal := c.connect(c.Context()); refusal != nil {
+			refusal = cmp.Or(c.Ended(), refusal)
+			return Result{Outcome: guard.Outcome{Code: refusal.Code}, Refusal: refusal}
+		}
+	}
 	f := &forwarding{Call: c, exchange: x, agent: agentWriter{ResponseWriter: w, call: c.Call}}
 	f.timeout = time.AfterFunc(u.o.IdleTimeout, func() { c.Cancel(guard.ErrTimeout) })
 	defer f.timeout.Stop()
@@ -64,7 +71,7 @@ func (c *Call) Forward(w http.ResponseWriter, r *http.Request, x *Exchange) Resu
 	interrupting.Add(1)
 	disarm := context.AfterFunc(cmp.Or(x.Context, c.Context()), func() {
 		defer interrupting.Done()
-		c.conn.close()
+		c.conn.Abort()
 		f.agent.hurry()
 	})
 	f.proxy(r)
@@ -72,15 +79,7 @@ func (c *Call) Forward(w http.ResponseWriter, r *http.Request, x *Exchange) Resu
 	if !intact {
 		interrupting.Wait()
 	}
-	reuse := intact && f.complete && f.keepAlive && c.conn.sent.Load()
-	if !reuse {
-		c.conn.close()
-	}
-	c.conn.writing.Wait()
-	result := Result{Sent: c.conn.sent.Load()}
-	if reuse {
-		u.pool.put(c.conn)
-	}
+	result := Result{Sent: u.pool.Finish(c.conn, intact && f.complete && f.keepAlive)}
 	f.conclude(&result)
 	if !intact {
 		f.agent.relax()
@@ -123,7 +122,7 @@ func (f *forwarding) rewrite(p *httputil.ProxyRequest) {
 	if x.Header != nil {
 		x.Header(out.Header)
 	}
-	f.addSecret(out.Header)
+	f.upstream.o.Secret.set(out.Header, f.secret)
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -131,7 +130,7 @@ func (f *forwarding) RoundTrip(request *http.Request) (*http.Response, error) {
 	if err := f.AwaitLease(); err != nil {
 		return nil, err
 	}
-	response, err := f.conn.roundTrip(request)
+	response, err := f.conn.RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}

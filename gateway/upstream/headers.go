@@ -46,7 +46,7 @@ func Identify(h http.Header, c *guard.Call) {
 func (c *Call) cleanResponse(response *http.Response) {
 	h := response.Header
 	for name := range h {
-		if name == "Set-Cookie" || name == "Www-Authenticate" || name == "Alt-Svc" || strings.HasPrefix(name, "Access-Control-") {
+		if name == "Set-Cookie" || name == "Www-Authenticate" || name == "Alt-Svc" || name == guard.HeaderRefusal || strings.HasPrefix(name, "Access-Control-") {
 			delete(h, name)
 		}
 	}

@@ -47,9 +47,9 @@ func (s *Secret) value() (string, error) {
 	return s.prefix + text, nil
 }
 
-// addSecret runs last, so no header from the agent can replace or remove the secret.
-func (c *Call) addSecret(h http.Header) {
-	if s := c.upstream.o.Secret; s != nil {
-		h[s.header] = []string{c.secret}
+// set runs last, so no header from the agent can replace or remove the secret.
+func (s *Secret) set(h http.Header, value string) {
+	if s != nil {
+		h[s.header] = []string{value}
 	}
 }

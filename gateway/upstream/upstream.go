@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/deputy-id/deputy/gateway/guard"
+	"github.com/deputy-id/deputy/gateway/http1"
 )
 
 // Defaults of Options. A deployment or a build can be silent for many minutes.
@@ -37,7 +38,7 @@ type Options struct {
 // Upstream is the tool behind one route.
 type Upstream struct {
 	o       Options
-	pool    *pool
+	pool    *http1.Pool
 	buffers buffers
 	silent  *log.Logger // for httputil, because the records contain its errors
 }
@@ -46,17 +47,17 @@ type Upstream struct {
 func New(o Options) *Upstream {
 	o.ConnectTimeout, o.IdleTimeout = cmp.Or(o.ConnectTimeout, DefaultConnectTimeout), cmp.Or(o.IdleTimeout, DefaultIdleTimeout)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &Upstream{o: o, pool: newPool(&o), silent: log.New(io.Discard, "", 0)}
+	return &Upstream{o: o, pool: http1.NewPool(o.URL, o.TLS, o.ConnectTimeout), silent: log.New(io.Discard, "", 0)}
 }
 
 // Close closes the idle connections.
-func (u *Upstream) Close() { u.pool.close() }
+func (u *Upstream) Close() { u.pool.Close() }
 
 // Call is an admitted call with a connection to the tool. Call Forward once, and then Finish.
 type Call struct {
 	*guard.Call
 	upstream *Upstream
-	conn     *conn
+	conn     *http1.Conn
 	secret   string
 }
 
@@ -69,7 +70,7 @@ func (u *Upstream) Admit(ctx context.Context, request *guard.Request) (*Call, *g
 		return c, nil
 	}
 	if c.conn != nil {
-		u.pool.put(c.conn)
+		u.pool.Put(c.conn)
 	}
 	return nil, refusal
 }
@@ -78,7 +79,7 @@ func (c *Call) connect(ctx context.Context) *guard.Refusal {
 	u := c.upstream
 	var err error
 	if c.secret, err = u.o.Secret.value(); err == nil {
-		c.conn, err = u.pool.get(ctx)
+		c.conn, err = u.pool.Get(ctx)
 	}
 	if err == nil {
 		return nil
@@ -94,7 +95,7 @@ func (c *Call) connect(ctx context.Context) *guard.Refusal {
 func (u *Upstream) Post(ctx context.Context, header http.Header, body []byte) (status int, err error) {
 	err = u.Ask(ctx, header, body, func(response *http.Response) error {
 		// A server may take a closed connection for a cancellation of this message.
-		_, _ = io.CopyN(io.Discard, response.Body, maxResponseHead)
+		_, _ = io.CopyN(io.Discard, response.Body, bufferSize)
 		status = response.StatusCode
 		return nil
 	})
@@ -107,15 +108,15 @@ func (u *Upstream) Ask(ctx context.Context, header http.Header, body []byte, rea
 	if refusal := c.connect(ctx); refusal != nil {
 		return refusal
 	}
-	defer c.conn.close()
-	defer context.AfterFunc(ctx, c.conn.close)()
+	defer c.conn.Close()
+	defer context.AfterFunc(ctx, c.conn.Abort)()
 	request, err := http.NewRequest(http.MethodPost, u.o.URL.String(), bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	request.Header = header.Clone()
-	c.addSecret(request.Header)
-	response, err := c.conn.roundTrip(request)
+	u.o.Secret.set(request.Header, c.secret)
+	response, err := c.conn.RoundTrip(request)
 	if err != nil {
 		return err
 	}

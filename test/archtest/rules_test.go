@@ -191,13 +191,17 @@ var layers = []layer{
 		reason:    "the spool stores and uploads decisions, and takes no part in them",
 	},
 	{
+		dir:    "gateway/http1",
+		reason: "it sends requests to tools and nodes alike",
+	},
+	{
 		dir:       "gateway/guard",
 		mayImport: []string{"identity", "api/wire", "client", "tokens", "gateway/uplink", "gateway/spool", "internal/forwarded", "internal/metricset"},
 		reason:    "one admission serves all transports, so it knows none of them",
 	},
 	{
 		dir:       "gateway/upstream",
-		mayImport: []string{"api/wire", "gateway/guard", "internal/textfile"},
+		mayImport: []string{"api/wire", "gateway/guard", "internal/textfile", "gateway/http1"},
 		reason:    "it forwards only what the guard has admitted, and knows no protocol above HTTP",
 	},
 	{
@@ -212,7 +216,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "gateway",
-		mayImport: []string{"identity", "api/wire", "client", "gateway/guard", "gateway/upstream", "gateway/mcp", "internal/ops", "internal/tlsfiles", "internal/textfile", "internal/strictjson"},
+		mayImport: []string{"identity", "api/wire", "client", "gateway/guard", "gateway/upstream", "gateway/mcp", "internal/ops", "internal/tlsfiles", "internal/textfile", "internal/strictjson", "gateway/http1"},
 		reason:    "a gateway has no privileges of its own, so it reaches the cluster only as a client",
 	},
 	{
