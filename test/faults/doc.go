@@ -19,6 +19,7 @@
 //
 //	DEPUTY_FAULT_ROUNDS       kills per test, 20 by default
 //	DEPUTY_FAULT_NODES        nodes to kill from, 3 by default; of five, two at once
+//	DEPUTY_GATEWAY_FAULTS     "full" for 1,000 stops and 10,000 calls through gateways; few by default
 //	DEPUTY_ROBUSTNESS_ROUNDS  "full" for as many rounds as the promises ask for, or a number; few by default
 //	DEPUTY_FAULT_SEED         seed of what happens when, as far as timing allows; printed by every run
 //	DEPUTY_BIN                a binary to use; by default one is built

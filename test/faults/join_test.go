@@ -144,6 +144,7 @@ func TestUsedOrExpiredJoinTokenIsRefused(t *testing.T) {
 		friend.start(t)
 	})
 
+	t.Parallel() // the remaining tests run while the token ages
 	eventually(t, 2*identity.MinSessionSeconds*time.Second, "the token to expire", func() error {
 		if left := time.Until(expired.Add(time.Second)); left > 0 {
 			return fmt.Errorf("%s are left", left)

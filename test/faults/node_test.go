@@ -2,6 +2,7 @@ package faults
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -38,6 +39,9 @@ type node struct {
 	prefix  []string // put in front of the command line, to start it in a namespace
 	keys    string   // further keys of its file
 	binary  string   // "": the one that the workshop makes
+	command string   // "": server
+
+	advertisedCluster, advertisedGossip string // "": where it listens
 
 	process *process // nil while it is down
 }
@@ -61,8 +65,8 @@ func newNode(t *testing.T, on ground, id, dir string) *node {
 // configure writes the node's file; extra holds the keys that make it come into being.
 func (n *node) configure(t *testing.T, extra string) {
 	t.Helper()
-	text := fmt.Sprintf("node_id: %s\ndata_dir: %s\npublic: {listen: %s}\ncluster: {listen: %s}\ngossip: {listen: %s}\nops: {listen: %s}\nlog: {level: info, format: text}\n%s\n%s\n",
-		n.id, n.data(), n.public, n.cluster, n.gossip, n.ops, n.keys, extra)
+	text := fmt.Sprintf("node_id: %s\ndata_dir: %s\npublic: {listen: %s}\ncluster: {listen: %s, advertise: %q}\ngossip: {listen: %s, advertise: %q}\nops: {listen: %s}\nlog: {level: info, format: text}\n%s\n%s\n",
+		n.id, n.data(), n.public, n.cluster, n.advertisedCluster, n.gossip, n.advertisedGossip, n.ops, n.keys, extra)
 	require.NoError(t, os.WriteFile(n.configFile(), []byte(text), 0o600))
 }
 
@@ -80,7 +84,7 @@ func (n *node) launch(t *testing.T) {
 	require.NoError(t, err)
 	defer log.Close() // the process has its own copy
 
-	line := append(slices.Clone(n.prefix), path, "server", "--config", n.configFile())
+	line := append(slices.Clone(n.prefix), path, cmp.Or(n.command, "server"), "--config", n.configFile())
 	p := &process{cmd: exec.Command(line[0], line[1:]...), exited: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	require.NoError(t, p.cmd.Start())

@@ -133,22 +133,31 @@ func (s *subject) stop(ctx context.Context, a *asker, token string, patience tim
 
 // stopBy says stop through a client, which goes on to the next node where one fails, and waits for the fence.
 func (s *subject) stopBy(ctx context.Context, c *client.Client) (fenced bool, err error) {
+	result, err := s.stopFenced(ctx, c)
+	return result.Fenced, err
+}
+
+// stopFenced is stopBy with the whole result.
+func (s *subject) stopFenced(ctx context.Context, c *client.Client) (wire.Stop, error) {
 	const reason = "it is a test"
 	wait := client.Fenced(30 * time.Second)
 	switch s.kind {
 	case stopAgent:
-		said, err := c.KillAgent(ctx, s.agent.ID, wire.KillRequest{Reason: reason}, false, wait)
-		return err == nil && said.Fenced, err
+		return progressOf(c.KillAgent(ctx, s.agent.ID, wire.KillRequest{Reason: reason}, false, wait))
 	case stopPrincipal:
-		said, err := c.KillPrincipal(ctx, s.principal, wire.KillRequest{Reason: reason}, false, wait)
-		return err == nil && said.Fenced, err
+		return progressOf(c.KillPrincipal(ctx, s.principal, wire.KillRequest{Reason: reason}, false, wait))
 	case stopDelegation:
-		said, err := c.WithdrawDelegation(ctx, s.delegation, reason, wait)
-		return err == nil && said.Fenced, err
+		return progressOf(c.WithdrawDelegation(ctx, s.delegation, reason, wait))
 	default:
-		said, err := c.EndSession(ctx, s.session, reason, wait)
-		return err == nil && said.Fenced, err
+		return progressOf(c.EndSession(ctx, s.session, reason, wait))
 	}
+}
+
+func progressOf[T interface{ Progress() *wire.Stop }](result T, err error) (wire.Stop, error) {
+	if err != nil {
+		return wire.Stop{}, err
+	}
+	return *result.Progress(), nil
 }
 
 // ask puts all questions to one node and counts its answers, and reports whether all were a clear no.

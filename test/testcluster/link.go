@@ -138,7 +138,7 @@ func (l *Link) copy(to, from net.Conn) {
 			if !errors.Is(err, io.EOF) {
 				break
 			}
-			if half, ok := to.(*net.TCPConn); ok && l.open.wait(l.ctx) == nil {
+			if half, ok := to.(interface{ CloseWrite() error }); ok && l.open.wait(l.ctx) == nil {
 				_ = half.CloseWrite()
 			}
 			return
