@@ -52,6 +52,10 @@ func (t *Tracker) newFence(view *fsm.View, index uint64) *fence {
 		}
 	}
 	for _, row := range view.Gateways("", fsm.MaxGateways) {
+		// Only a node's lease from before the retirement can cover a retired process, even at an unreachable member.
+		if !row.Retired.IsZero() && view.Time().Sub(row.Retired) > longest+clockSkew {
+			continue
+		}
 		if row.Index < index { // only a node that has applied the index knows a later process
 			g := &gateway{Gateway: row, state: wire.NodeWaiting}
 			f.gateways[row.Instance], f.waiting = g, append(f.waiting, g)

@@ -130,6 +130,22 @@ func TestRetiredProcessesDoNotDelayStops(t *testing.T) {
 	})
 }
 
+func TestAnUnreachableNodeRevivesNoReplacedProcess(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		c.join("g1", "n3")
+		c.commit(fsm.RegisterGateway{Instance: "second", Name: "g1", Replaces: []string{"g1"}})
+		c.set("n3", nil)
+		r := c.stop(time.Minute)(longest)
+		require.Equal(t, 2, r.Expired, "the first process may still hold a lease")
+		require.Contains(t, r.Summary, ". g1 did not acknowledge")
+
+		c.pass(2 * clockSkew)
+		took := c.stop(time.Minute)
+		c.acknowledge("second", "n2", wire.CallCounts{})
+		require.Len(t, took(0).Gateways, 1)
+	})
+}
+
 func TestALargeFleetGetsAShortReceipt(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *testCluster) {
 		for i := range 150 {

@@ -107,7 +107,14 @@ func summarize(r *wire.Receipt, list []*gateway) string {
 	return strings.Join(sentences, " ")
 }
 
+// abridge lists each name once, because a restarted gateway has several processes.
 func abridge(names []string) string {
+	seen := map[string]bool{}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		repeated := seen[name]
+		seen[name] = true
+		return repeated
+	})
 	if len(names) <= maxNames {
 		return strings.Join(names, ", ")
 	}
