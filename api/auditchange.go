@@ -6,6 +6,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/identity"
 )
@@ -74,6 +75,13 @@ func (c *Call) targetOfChange() string {
 	template, found := strings.CutPrefix(c.route.Path, root)
 	if !found {
 		return c.revokedGlobally()
+	}
+	if c.route.Name == "registerGateway" && c.outcome.status == fasthttp.StatusOK {
+		// Only the body names the instance, and the handler may have run on another node.
+		var r wire.GatewayRegistration
+		if json.Unmarshal(c.ctx.PostBody(), &r) == nil {
+			return template + "/" + r.Instance
+		}
 	}
 	parts := strings.Split(template, "/")
 	last := 0

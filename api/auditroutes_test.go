@@ -134,7 +134,7 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	write("deleteJoinToken", "DELETE", "/cluster/join-tokens/"+pass.ID, nil, "cluster deleteJoinToken allowed cluster/join-tokens/jtk_*")
 	write("decideCall", "POST", "/calls/decisions", wire.GatewayCall{ID: fmt.Sprint("ask-", s.asks+1), Gateway: "g1", Token: session.AccessToken, Application: "gmail", Tool: "send"}, "proxy CallTool allowed applications/gmail")
 	const instance = "0123456789abcdef"
-	write("registerGateway", "POST", "/gateways", wire.GatewayRegistration{Instance: instance, Name: "g1", Applications: []string{"gmail"}}, "admin registerGateway allowed gateways")
+	write("registerGateway", "POST", "/gateways", wire.GatewayRegistration{Instance: instance, Name: "g1", Applications: []string{"gmail"}}, "admin registerGateway allowed gateways/"+instance)
 	write("forgetGateway", "POST", "/gateways/"+instance+"/forget", nil, "admin forgetGateway allowed gateways/"+instance)
 	write("deregisterGateway", "DELETE", "/gateways/"+instance, nil, "admin deregisterGateway allowed gateways/"+instance)
 	write("finishUpgrade", "POST", "/cluster/finish-upgrade", nil, "cluster finishUpgrade allowed cluster/finish-upgrade")

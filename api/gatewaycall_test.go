@@ -120,6 +120,9 @@ func TestDeclarationsStayWhileAPolicyReadsThem(t *testing.T) {
 	n := newGuardedPayments(t).n
 	n.send("PATCH", paymentsPath, `{"arguments":null}`).refused(identity.CodeConflict)
 	n.send("PATCH", paymentsPath, `{"arguments":[{"tool":"pay","name":"amount","type":"string"}]}`).refused(identity.CodeConflict)
+	for _, invalid := range []string{`"a.b","location":"query"`, `"a","nullable":true,"required":true`, `"a","nullable":true,"location":"path"`, `"a","location":"header"`} {
+		n.send("PATCH", paymentsPath, `{"arguments":[{"tool":"pay","type":"long","name":`+invalid+`}]}`).refused(identity.CodeValidation)
+	}
 	n.send("PATCH", paymentsPath, `{"arguments":[{"tool":"*","name":"amount","type":"long"}]}`).refused(identity.CodeValidation)
 	n.send("DELETE", paymentsPath, nil).refused(identity.CodeConflict)
 	require.Len(t, ok[wire.Application](n.send("PATCH", paymentsPath, `{"description":"x"}`), 200).Arguments, 1)

@@ -238,6 +238,7 @@ var enums = map[reflect.Type][]string{
 	reflect.TypeFor[identity.PrincipalClaim]():   Words(identity.ClaimEmail, identity.ClaimSubject),
 	reflect.TypeFor[identity.PolicyMode]():       Words(identity.PolicyModes()...),
 	reflect.TypeFor[identity.ArgumentType]():     Words(identity.ArgumentTypes()...),
+	reflect.TypeFor[identity.ArgumentLocation](): Words(identity.ArgumentLocations()...),
 	reflect.TypeFor[identity.Role]():             Words(identity.Roles()...),
 }
 

@@ -337,7 +337,10 @@ func TestBackupKeepsWhatGatewaysNeed(t *testing.T) {
 	old := backedUp(t)
 	application := CreateApplication{identity.Application{
 		Name: "bank", Audience: "urn:bank", Verification: identity.VerifyOnline, Addresses: []string{"https://gateway.example/bank"},
-		Arguments: []identity.Argument{{Tool: "pay", Name: "amount", Type: identity.ArgumentLong, Required: true}},
+		Arguments: []identity.Argument{
+			{Tool: "pay", Name: "amount", Type: identity.ArgumentLong, Required: true, Location: identity.ArgumentInQuery},
+			{Tool: "pay", Name: "note", Type: identity.ArgumentString, Nullable: true},
+		},
 	}}
 	token := CreateAPIToken{identity.APIToken{
 		ID: testID(identity.PrefixAPIToken, 3), Name: "g", Hash: secret(904), Roles: []identity.Role{identity.RoleGateway}, Applications: []string{"bank"},

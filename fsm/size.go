@@ -130,7 +130,7 @@ func sizeOfList[T ~string | ~[]byte](list []T) int {
 
 func sizeOfArguments(list []identity.Argument) (size int) {
 	for _, a := range list {
-		size += objectSize + len(a.Tool) + len(a.Name) + len(a.Type)
+		size += objectSize + len(a.Tool) + len(a.Name) + len(a.Type) + len(a.Location)
 	}
 	return size
 }

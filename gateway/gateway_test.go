@@ -103,21 +103,26 @@ func TestHTTPRoute(t *testing.T) {
 		_, text := reader.expect(t, 200, "PUT "+crm+"/contacts/1 "+body, "Content-Type", "text/plain")
 		require.True(t, text == "PUT /v1/contacts/1 "+body)
 	})
-	run("policies read arguments from the body and the query", nil, func(t *testing.T) {
+	run("policies read arguments from their declared locations", nil, func(t *testing.T) {
 		payer := s.agent(t, "crm.pay")
-		_, err := s.admin.PatchApplication(t.Context(), "crm", json.RawMessage(`{"arguments":[{"tool":"pay","name":"amount","type":"long"}]}`))
+		_, err := s.admin.PatchApplication(t.Context(), "crm", json.RawMessage(`{"arguments":[{"tool":"pay","name":"amount","type":"long"},
+			{"tool":"PUT /contacts/{id}","name":"id","type":"long","location":"path"}]}`))
 		require.NoError(t, err)
 		_, err = s.admin.CreatePolicy(t.Context(), wire.PolicyRequest{
 			ID: "limit", Text: `forbid (principal, action == Action::"CallTool", resource) when { context.arguments has amount && context.arguments.amount > 1000 };`,
 		}, client.Fenced(patience))
 		require.NoError(t, err)
-		for _, rest := range []string{` {"amount":5000}`, ` {"amount":"5000"}`, ` {"amount":5000.5}`, ` {"Amount":5000}`, `?amount=5000 {}`, `?amount=5000 {"amount":5}`, ` [5000]`} {
+		for _, rest := range []string{` {"amount":5000}`, ` {"amount":"5000"}`, ` {"amount":5000.5}`, ` {"Amount":5000}`, `?amount=5 {}`, `?amount=5000 {"amount":5}`, ` [5000]`} {
 			payer.expect(t, 403, "POST "+crm+"/payments"+rest)
 		}
 		payer.expect(t, 403, "POST "+crm+`/payments {"amount":5000}`, "Content-Type", "text/plain")
 		payer.expect(t, 403, "POST "+crm+`/payments amount=5000`, "Content-Type", "application/x-www-form-urlencoded")
 		require.Empty(t, s.requests())
 		payer.expect(t, 200, "POST "+crm+`/payments {"amount":5}`)
+		reader.expect(t, 200, "PUT "+crm+`/contacts/7 {"id":7}`)
+		reader.expect(t, 403, "PUT "+crm+`/contacts/7 {"id":8}`)
+		reader.expect(t, 200, "PUT "+crm+"/contacts/7 \x00\xff", "Content-Type", "application/octet-stream")
+		reader.expect(t, 403, "PUT "+crm+"/contacts/7 <id>8</id>", "Content-Type", "application/xml")
 		payer.expect(t, 200, "POST "+crm+`/trial/payments {"amount":5000}`)
 	})
 	run("report-only mode counts refusals and obeys a stop", nil, func(t *testing.T) {

@@ -12,11 +12,13 @@ import (
 	"mime/multipart"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/gateway/guard"
+	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/internal/strictjson"
 )
 
@@ -28,17 +30,21 @@ const (
 	methodParameter = "_method"
 )
 
+// fileType matches media types without named fields. A server may merge others, such as XML, with the path's and the query's values.
+var fileType = regexp.MustCompile(`^(application/(octet-stream|pdf|zip|gzip)|text/(plain|csv|markdown)|(image|audio|video)/[\w.-]+)$`)
+
 // httpContent is the checked query and body of an HTTP call.
 type httpContent struct {
 	parameters []wire.CallParameter
 	object     []byte // the body, if it is a JSON object
 	opaque     []byte // the body, if policies cannot read it
+	upload     bool   // the opaque body is a file
 }
 
 // readContent refuses a query or a body that the tool could read differently than the gateway.
 func readContent(r *http.Request, body []byte) (*httpContent, *guard.Refusal) {
 	c := new(httpContent)
-	if err := c.addParameters(r.URL.RawQuery); err != nil {
+	if err := c.addParameters(r.URL.RawQuery, identity.ArgumentInQuery); err != nil {
 		return nil, guard.Invalid("the query %v", err)
 	}
 	if len(body) == 0 {
@@ -59,7 +65,7 @@ func (c *httpContent) addBody(h http.Header, body []byte) error {
 	case len(types) != 1 || err != nil: // some servers read a body without a type as a form
 		return errors.New("needs one valid Content-Type header")
 	case !isJSON && !isForm && !isMultipart:
-		c.opaque = body
+		c.opaque, c.upload = body, fileType.MatchString(media)
 		return nil
 	case len(h["Content-Encoding"]) > 0 || charset != "" && !strings.EqualFold(charset, "utf-8"):
 		return errors.New("must be uncompressed UTF-8, because the gateway checks JSON and forms")
@@ -71,7 +77,7 @@ func (c *httpContent) addBody(h http.Header, body []byte) error {
 	case bytes.ContainsAny(body, `{"`): // a server that ignores the type would read it as JSON
 		return errors.New("is sent as a form but looks like JSON; set Content-Type: application/json")
 	}
-	return c.addParameters(string(body))
+	return c.addParameters(string(body), identity.ArgumentInForm)
 }
 
 func (c *httpContent) addJSON(body []byte) error {
@@ -97,7 +103,7 @@ func (c *httpContent) addJSON(body []byte) error {
 	return nil
 }
 
-func (c *httpContent) addParameters(encoded string) error {
+func (c *httpContent) addParameters(encoded string, location identity.ArgumentLocation) error {
 	if encoded == "" {
 		return nil
 	}
@@ -115,7 +121,7 @@ func (c *httpContent) addParameters(encoded string) error {
 			return err
 		}
 		if field != "" {
-			c.parameters = append(c.parameters, wire.CallParameter{Name: name, Value: value})
+			c.parameters = append(c.parameters, wire.CallParameter{Name: name, Value: value, Location: location})
 		}
 	}
 	return nil
@@ -149,7 +155,7 @@ func (c *httpContent) forPolicies(target string, variables []wire.CallParameter)
 	content := wire.CallContent{Target: target, Arguments: c.object, Parameters: append(variables, c.parameters...)}
 	if c.opaque != nil {
 		sum := sha256.Sum256(c.opaque)
-		content.OpaqueHash = hex.EncodeToString(sum[:])
+		content.OpaqueHash, content.Upload = hex.EncodeToString(sum[:]), c.upload
 	}
 	return content
 }

@@ -142,9 +142,9 @@ func (o *operation) variables(parts []string) (values []wire.CallParameter) {
 	for i, s := range o.segments {
 		switch s.kind {
 		case variable:
-			values = append(values, wire.CallParameter{Name: s.text, Value: parts[i]})
+			values = append(values, wire.CallParameter{Name: s.text, Value: parts[i], Location: identity.ArgumentInPath})
 		case rest:
-			values = append(values, wire.CallParameter{Name: s.text, Value: strings.Join(parts[i:], "/")})
+			values = append(values, wire.CallParameter{Name: s.text, Value: strings.Join(parts[i:], "/"), Location: identity.ArgumentInPath})
 		}
 	}
 	return values

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -39,20 +40,32 @@ func (n *Node) watchGatewaySettings(ctx context.Context) error {
 
 // forgetAbandonedGateways retires silent processes while this node leads.
 func (n *Node) forgetAbandonedGateways(ctx context.Context) error {
+	return gatewaySweeper{n.id, n.cluster.IsLeader, n.gateways.Abandoned, n.proposer.commit, n.logger}.run(ctx)
+}
+
+type gatewaySweeper struct {
+	node      string
+	leads     func() bool
+	abandoned func(context.Context) []string
+	commit    func(ctx context.Context, by string, body fsm.Body) (fsm.Result, error)
+	logger    *slog.Logger
+}
+
+func (s gatewaySweeper) run(ctx context.Context) error {
 	return every(ctx, receipt.MaxSilence/12, func() error {
-		if !n.cluster.IsLeader() {
+		if !s.leads() {
 			return nil
 		}
-		for instances := range slices.Chunk(n.gateways.Abandoned(ctx), fsm.MaxBatch) {
+		for instances := range slices.Chunk(s.abandoned(ctx), fsm.MaxBatch) {
 			var batch fsm.Batch
 			for _, instance := range instances {
 				batch.Bodies = append(batch.Bodies, fsm.ForgetGateway{Instance: instance})
 			}
-			if _, err := n.proposer.commit(ctx, n.id, batch); err != nil {
-				n.logger.Warn("forgetting silent gateway processes", "error", err)
+			if _, err := s.commit(ctx, s.node, batch); err != nil {
+				s.logger.Warn("forgetting silent gateway processes", "error", err)
 				break
 			}
-			n.logger.Info("forgot silent gateway processes", "count", len(instances))
+			s.logger.Info("forgot silent gateway processes", "count", len(instances))
 		}
 		return nil
 	})

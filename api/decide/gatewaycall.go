@@ -91,7 +91,7 @@ func (e *evaluation) content() arguments.Content {
 	if e.call == nil {
 		return arguments.Text(e.arguments)
 	}
-	content := arguments.Content{JSON: e.call.Arguments, Opaque: e.call.OpaqueHash != ""}
+	content := arguments.Content{JSON: e.call.Arguments, Opaque: e.call.OpaqueHash != "", Upload: e.call.Upload}
 	for _, p := range e.call.Parameters {
 		content.Parameters = append(content.Parameters, arguments.Parameter(p))
 	}

@@ -21,10 +21,12 @@ type ApplicationRequest struct {
 
 // DeclaredArgument is an argument of a tool that policies may read.
 type DeclaredArgument struct {
-	Tool     string                `json:"tool"`
-	Name     string                `json:"name" doc:"dots separate the names of nested objects"`
-	Type     identity.ArgumentType `json:"type" doc:"a call with another type is refused; a set contains strings"`
-	Required bool                  `json:"required,omitempty" doc:"true: a call without it is refused"`
+	Tool     string                    `json:"tool"`
+	Name     string                    `json:"name" doc:"dots separate the names of nested objects"`
+	Type     identity.ArgumentType     `json:"type" doc:"a call with another type is refused; a set contains strings"`
+	Required bool                      `json:"required,omitempty" doc:"true: a call without it is refused"`
+	Location identity.ArgumentLocation `json:"location,omitempty" doc:"where the tool reads it; the default is body: a JSON body or the arguments of an MCP call"`
+	Nullable bool                      `json:"nullable,omitempty" doc:"true: null counts as absent; only for an optional argument in the body"`
 }
 
 // Application is a downstream system that agents call.

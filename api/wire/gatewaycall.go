@@ -35,12 +35,14 @@ type CallContent struct {
 	Arguments  json.RawMessage `json:"arguments,omitempty" doc:"an object: the arguments of an MCP call, or the JSON body of an HTTP call; at most 1 MiB"`
 	Parameters []CallParameter `json:"parameters,omitempty" doc:"of an HTTP call: the values in its path, query and form"`
 	OpaqueHash string          `json:"opaque_hash,omitempty" doc:"SHA-256 in hexadecimal of content that fits neither arguments nor parameters"`
+	Upload     bool            `json:"upload,omitempty" doc:"true: the hashed content is an HTTP body whose media type has no named fields"`
 }
 
 // CallParameter is an argument that arrived as text.
 type CallParameter struct {
-	Name  string `json:"name"`
-	Value string `json:"value"`
+	Name     string                    `json:"name"`
+	Value    string                    `json:"value"`
+	Location identity.ArgumentLocation `json:"location" doc:"path, query or form"`
 }
 
 // GatewayDecision is a recorded decision on a call.

@@ -54,7 +54,7 @@ func applicationForm() *form {
 	f.field("audience", &r.Audience, "audience", "audience of its tokens: an absolute URI such as https://company.zendesk.com")
 	f.field("addresses", (*names)(&r.Addresses), "address", "another URI that clients request it by, such as its URL at a gateway (repeatable)")
 	f.field("arguments", (*declarations)(&r.Arguments), "argument",
-		"argument that policies may read; TYPE is string, bool, long, decimal or set, optionally with ,required (repeatable)")
+		"argument that policies may read; TYPE is string, bool, long, decimal or set, optionally with ,required or ,nullable and ,path ,query or ,form (repeatable)")
 	f.field("scopes", &r.Scopes, "scope", "scope that the application owns (repeatable)")
 	f.field("tags", (*names)(&r.Tags), "tag", "tag for policies, such as production-write (repeatable)")
 	f.field("verification", (*string)(&r.Verification), "verification", "how the application verifies tokens: online or offline",

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/deputy-id/deputy/api/wire"
@@ -12,10 +13,8 @@ import (
 // declarations is a repeatable flag that declares arguments. The empty value declares none.
 type declarations []wire.DeclaredArgument
 
-const requiredSuffix = ",required"
-
 // declarationForm splits at the last colon, because a tool's name may contain one.
-var declarationForm = regexp.MustCompile(`^(.+):([^:=]+)=(\w+)(` + requiredSuffix + `)?$`)
+var declarationForm = regexp.MustCompile(`^(.+):([^:=]+)=(\w+)((?:,\w+)*)$`)
 
 func (d *declarations) Set(text string) error {
 	if text == "" {
@@ -23,17 +22,37 @@ func (d *declarations) Set(text string) error {
 	}
 	parts := declarationForm.FindStringSubmatch(text)
 	if parts == nil {
-		return fmt.Errorf("write TOOL:NAME=TYPE or TOOL:NAME=TYPE%s, with one of the types %v", requiredSuffix, identity.ArgumentTypes())
+		return fmt.Errorf("write TOOL:NAME=TYPE[,OPTION...], with one of the types %v", identity.ArgumentTypes())
 	}
-	*d = append(*d, wire.DeclaredArgument{Tool: parts[1], Name: parts[2], Type: identity.ArgumentType(parts[3]), Required: parts[4] != ""})
+	a := wire.DeclaredArgument{Tool: parts[1], Name: parts[2], Type: identity.ArgumentType(parts[3])}
+	for _, option := range strings.Split(parts[4], ",")[1:] {
+		switch location := identity.ArgumentLocation(option); {
+		case option == "required":
+			a.Required = true
+		case option == "nullable":
+			a.Nullable = true
+		case a.Location == "" && slices.Contains(identity.ArgumentLocations(), location):
+			a.Location = location
+		default:
+			return fmt.Errorf("unexpected option %q; use required, nullable, and at most one of %v", option, identity.ArgumentLocations())
+		}
+	}
+	*d = append(*d, a)
 	return nil
 }
 
 func (d *declarations) String() string {
 	texts := make([]string, len(*d))
 	for i, a := range *d {
-		if texts[i] = fmt.Sprintf("%s:%s=%s", a.Tool, a.Name, a.Type); a.Required {
-			texts[i] += requiredSuffix
+		texts[i] = fmt.Sprintf("%s:%s=%s", a.Tool, a.Name, a.Type)
+		if a.Location != "" {
+			texts[i] += "," + string(a.Location)
+		}
+		if a.Required {
+			texts[i] += ",required"
+		}
+		if a.Nullable {
+			texts[i] += ",nullable"
 		}
 	}
 	return strings.Join(texts, " ")

@@ -63,6 +63,11 @@ func TestCommandsSayWhatTheAPIUnderstands(t *testing.T) {
 			"PATCH /api/v1/applications/z",
 			`{"addresses":["https://g/z"],"arguments":[{"tool":"a:b","name":"to.id","type":"long","required":true}]}`,
 		},
+		{
+			[]string{"application", "update", "z", "--argument", "t:a=long,query,required", "--argument", "t:b=bool,nullable"},
+			"PATCH /api/v1/applications/z",
+			`{"arguments":[{"tool":"t","name":"a","type":"long","required":true,"location":"query"},{"tool":"t","name":"b","type":"bool","nullable":true}]}`,
+		},
 		{[]string{"application", "update", "z", "--argument", ""}, "PATCH /api/v1/applications/z", `{"arguments":null}`},
 		{[]string{"api-token", "create", "g", "--role", "gateway", "--application", "a,b"}, "POST /api/v1/api-tokens", `{"name":"g","roles":["gateway"],"applications":["a","b"]}`},
 		{[]string{"application", "update", "z", "--signing-alg", "ES256", "--force", "--if-revision", "7"}, "PATCH /api/v1/applications/z?force=true&if_revision=7", `{"signing_alg":"ES256"}`},

@@ -4,6 +4,8 @@ package arguments
 
 import (
 	"errors"
+	"reflect"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -20,13 +22,22 @@ type Content struct {
 	JSON       []byte // an object, or empty
 	Parameters []Parameter
 	Opaque     bool // there is more content, which is not known
+	Upload     bool // the opaque content is a file, in which servers look for no parameters
+
+	merged bool // JSON has the arguments of all locations
 }
 
 // Parameter is a value from a path, query or form.
-type Parameter struct{ Name, Value string }
+type Parameter struct {
+	Name, Value string
+	Location    identity.ArgumentLocation
+}
 
-// Text is the content of a call that has only JSON arguments. The empty text means that they are not known.
-func Text(object string) Content { return Content{JSON: []byte(object), Opaque: object == ""} }
+// Text is the content of a call whose arguments are in one JSON object, whatever their declared locations.
+// The empty text means that they are not known.
+func Text(object string) Content {
+	return Content{JSON: []byte(object), Opaque: object == "", merged: true}
+}
 
 // Fill sets the request's arguments. It leaves an unknown application to the built-in rules.
 func Fill(r *policy.ToolRequest, content Content) {
@@ -50,14 +61,16 @@ func Read(application *identity.Application, tool string, content Content) polic
 			root.declare(a)
 		}
 	}
-	found := values{}
-	fault := found.read(root, content)
+	found := reading{Content: content, values: map[string]any{}}
+	fault := found.read(root)
 	for _, a := range application.Arguments {
-		if fault == nil && a.Required && a.Of(tool) && found[a.Name] == nil {
-			fault = refuse(a.Name, "is required")
+		// A path variable is missing only if the route names it differently, which must not disable a policy.
+		required := a.Required || a.In() == identity.ArgumentInPath
+		if fault == nil && required && a.Of(tool) && found.values[a.Name] == nil {
+			fault = refuse(a.Name, "is required in the "+string(a.In()))
 		}
 	}
-	return policy.Arguments{Values: found, Fault: fault}
+	return policy.Arguments{Values: found.values, Fault: fault}
 }
 
 func refuse(name, fault string) *identity.Error {
@@ -69,6 +82,8 @@ type member struct {
 	name, path string
 	loose      string                // looseName of name
 	kind       identity.ArgumentType // empty for an object
+	location   identity.ArgumentLocation
+	nullable   bool // for an object: all its members are
 	members    []*member
 }
 
@@ -78,10 +93,11 @@ func (m *member) declare(a *identity.Argument) {
 		end += 1 + len(name)
 		next := m.exactly(name)
 		if next == nil {
-			next = &member{name: name, path: a.Name[:end], loose: looseName(name)}
+			next = &member{name: name, path: a.Name[:end], loose: looseName(name), location: a.In(), nullable: true}
 			m.members = append(m.members, next)
 		}
 		m = next
+		m.nullable = m.nullable && a.Nullable
 	}
 	m.kind = a.Type
 }
@@ -123,16 +139,37 @@ func looseName(name string) string {
 	}, name)
 }
 
-// values becomes policy.Arguments.Values.
-type values map[string]any
+// reading collects the values of one call.
+type reading struct {
+	Content
+	values map[string]any // from the declared locations
+	copies []occurrence   // from other locations
+}
 
-func (v values) read(root *member, content Content) *identity.Error {
-	if content.Opaque {
-		return identity.Errorf(identity.CodeArgumentInvalid, "the tool has declared arguments, and the call's arguments are missing or unreadable").
-			WithHint("send the arguments as a JSON object")
+type occurrence struct {
+	member *member
+	value  any
+}
+
+func (v *reading) add(m *member, value any, declaredHere bool) {
+	if declaredHere {
+		v.values[m.path] = value
+	} else {
+		v.copies = append(v.copies, occurrence{m, value})
 	}
-	if len(content.JSON) > 0 {
-		r := strictjson.Open(content.JSON, strictjson.Limits{Depth: MaxDepth})
+}
+
+func (m *member) inBodyOrForm() bool {
+	return m.location == identity.ArgumentInBody || m.location == identity.ArgumentInForm
+}
+
+func (v *reading) read(root *member) *identity.Error {
+	if v.Opaque && (!v.Upload || slices.ContainsFunc(root.members, (*member).inBodyOrForm)) {
+		return identity.Errorf(identity.CodeArgumentInvalid, "the tool has declared arguments, and the call's arguments are missing or unreadable").
+			WithHint("send the arguments in their declared locations, and a file as application/octet-stream")
+	}
+	if len(v.JSON) > 0 {
+		r := strictjson.Open(v.JSON, strictjson.Limits{Depth: MaxDepth})
 		v.readObject(r, root)
 		err := r.Close()
 		if fault, ok := errors.AsType[*identity.Error](err); ok {
@@ -142,39 +179,58 @@ func (v values) read(root *member, content Content) *identity.Error {
 			return identity.Errorf(identity.CodeArgumentInvalid, "the arguments are not a valid JSON object: %v", err)
 		}
 	}
-	for _, p := range content.Parameters {
+	if fault := v.readParameters(root); fault != nil {
+		return fault
+	}
+	// Some servers merge the locations, and they differ in which one wins.
+	for _, c := range v.copies {
+		if !reflect.DeepEqual(c.value, v.values[c.member.path]) {
+			return refuse(c.member.path, "belongs in the "+string(c.member.location)+"; send it there, and elsewhere only with the same value")
+		}
+	}
+	return nil
+}
+
+func (v *reading) readParameters(root *member) *identity.Error {
+	seen := map[Parameter]bool{}
+	for _, p := range v.Parameters {
+		place := Parameter{Name: p.Name, Location: p.Location}
 		m, fault := root.find(p.Name)
 		switch {
 		case fault != nil:
 			return fault
 		case m == nil:
 			continue
-		case v[m.path] != nil:
+		case seen[place]:
 			return refuse(m.path, "appears more than once")
 		}
-		var ok bool
-		if v[m.path], ok = parseText(m.kind, p.Value); !ok {
+		seen[place] = true
+		value, ok := parseText(m.kind, p.Value)
+		if !ok {
 			return m.mismatch()
 		}
+		v.add(m, value, p.Location == m.location && p.Location != identity.ArgumentInBody)
 	}
 	return nil
 }
 
-func (v values) readObject(r *strictjson.Reader, object *member) {
+func (v *reading) readObject(r *strictjson.Reader, object *member) {
 	for r.Object(); r.More(); {
 		switch m, fault := object.find(r.Text()); {
 		case fault != nil:
 			r.Abort(fault)
 		case m == nil:
 			r.Skip()
+		case m.nullable && r.Null(): // counts as absent
 		case m.kind == "" && r.Peek() == '{':
-			v[m.path] = struct{}{}
+			v.values[m.path] = struct{}{}
 			v.readObject(r, m)
 		default:
-			var ok bool
-			if v[m.path], ok = parseJSON(m.kind, r); !ok {
+			value, ok := parseJSON(m.kind, r)
+			if !ok {
 				r.Abort(m.mismatch())
 			}
+			v.add(m, value, v.merged || m.location == identity.ArgumentInBody)
 		}
 	}
 }

@@ -94,6 +94,19 @@ func TestOnlyLooserDeclarationsWeakenAPolicy(t *testing.T) {
 	require.Nil(t, set.Weakened(Object{Application: after}, Object{Application: bank()}))
 }
 
+func TestMovedOrNullableArgumentsWeakenAPolicy(t *testing.T) {
+	declared := func(location identity.ArgumentLocation, nullable bool) Object {
+		application := bank()
+		a := &application.Arguments[0]
+		a.Required, a.Location, a.Nullable = false, location, nullable
+		return Object{Application: application}
+	}
+	set := only(onCalls(overLimit))
+	require.NotNil(t, set.Weakened(declared("", false), declared("query", false)))
+	require.NotNil(t, set.Weakened(declared("", false), declared("", true)))
+	require.Nil(t, set.Weakened(declared("", true), declared("body", false)))
+}
+
 func TestWhichPoliciesConcernAnApplicationsCalls(t *testing.T) {
 	for condition, want := range map[string]bool{
 		`resource in Application::"bank"`:                          true,

@@ -154,13 +154,14 @@ func (s *Set) CheckRedeclared(before, after *identity.Application) error {
 	return nil
 }
 
-// weakenedByArguments returns an enforced policy that reads an argument which is new or no longer required. A new argument can
-// satisfy an `unless`, and an optional one can be left out.
+// weakenedByArguments returns an enforced policy that reads an argument which is new, moved or declared more loosely.
+// A new or moved argument can satisfy an `unless`, and an optional one can be left out.
 func (s *Set) weakenedByArguments(before, after *identity.Application) *identity.Policy {
 	for _, a := range after.Arguments {
-		optional := a
-		optional.Required = false
-		if slices.Contains(before.Arguments, a) || slices.Contains(before.Arguments, optional) {
+		if slices.ContainsFunc(before.Arguments, func(b identity.Argument) bool {
+			same := a.Tool == b.Tool && a.Name == b.Name && a.Type == b.Type && a.In() == b.In()
+			return same && (a.Required || !b.Required) && (b.Nullable || !a.Nullable)
+		}) {
 			continue
 		}
 		for one := range s.readers(after, a) {

@@ -64,7 +64,7 @@ type Application struct {
 	Tags         []string `yaml:"tags"`
 	Verification string   `yaml:"verification"` // online where it is left out
 
-	Arguments []identity.Argument `yaml:"arguments"` // each with tool, name, type and required
+	Arguments []identity.Argument `yaml:"arguments"` // each with tool, name, type, required, location and nullable
 }
 
 // Agent is an agent.

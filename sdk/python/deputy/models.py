@@ -287,6 +287,8 @@ class DeclaredArgument:
     name: str
     type: str  # string, bool, long, decimal or set
     required: bool = wire(default=False)
+    location: str = wire(default="body")  # where the tool reads it: body, path, query or form
+    nullable: bool = wire(default=False)  # null counts as absent
 
 
 @dataclass(frozen=True)

@@ -214,7 +214,11 @@ class Requests(unittest.TestCase):
                 lambda c: c.applications.create("z", audience="urn:z", arguments=[deputy.DeclaredArgument("t", "n", "long")]),
                 APPLICATION,
                 "POST /api/v1/applications",
-                {"name": "z", "audience": "urn:z", "arguments": [{"tool": "t", "name": "n", "type": "long", "required": False}]},
+                {
+                    "name": "z",
+                    "audience": "urn:z",
+                    "arguments": [{"tool": "t", "name": "n", "type": "long", "required": False, "location": "body", "nullable": False}],
+                },
             ),
             (lambda c: c.applications.get("z"), APPLICATION, "GET /api/v1/applications/z", None),
             (
