@@ -28,7 +28,7 @@ func TestAcknowledgementsAtAnyNodeEndTheFenceAndCountOnce(t *testing.T) {
 		r := took(1500 * time.Microsecond)
 		require.True(t, r.Complete)
 		require.Equal(t, "No gateway accepts a new call after 2000-01-01T00:00:00.002Z. 7 calls ended at 2 gateways. "+
-			"Tools were asked to cancel 1 call. g2 restarted, 4 calls unknown. Tools may finish what they started.", r.Summary)
+			"Tools were asked to cancel 1 call. g2 could not determine whether 4 calls had already finished. Tools may finish what they started.", r.Summary)
 	})
 }
 

@@ -95,7 +95,7 @@ func summarize(r *wire.Receipt, list []*gateway) string {
 		add("Tools were asked to cancel %s.", plural(r.AskedToCancel, "call"))
 	}
 	if r.Unknown > 0 {
-		add("%s restarted, %s unknown.", abridge(names(func(g *gateway) bool { return g.counts.Unknown > 0 })), plural(r.Unknown, "call"))
+		add("%s could not determine whether %s had already finished.", abridge(names(func(g *gateway) bool { return g.counts.Unknown > 0 })), plural(r.Unknown, "call"))
 	}
 	if r.Expired > 0 {
 		add("%s did not acknowledge: lease expired, calls unknown.", inState(wire.NodeLeaseExpired))

@@ -14,6 +14,9 @@ import (
 	"github.com/deputy-id/deputy/policy/arguments"
 )
 
+// maxCalledName fits an MCP resource's URI of 8 KiB, even if every byte needs percent-encoding.
+const maxCalledName = 25 << 10
+
 // decideCall decides a call that a gateway is about to forward. It is an evaluation with another request and response.
 func (a *handlers) decideCall(c *api.Call) error {
 	if err := a.Authorize(c); err != nil {
@@ -50,8 +53,8 @@ func readCall(c *api.Call) (*evaluation, error) {
 			WithHint("an admin can create one that does: deputy api-token create NAME --role gateway --application APPLICATION")
 	case call.Gateway == "" || len(call.Gateway) > maxToolName:
 		return nil, api.InvalidField("/gateway", "must have 1 to %d bytes", maxToolName)
-	case call.Tool == "" || len(call.Tool) > maxToolName:
-		return nil, api.InvalidField("/tool", "must have 1 to %d bytes", maxToolName)
+	case call.Tool == "" || len(call.Tool) > maxCalledName:
+		return nil, api.InvalidField("/tool", "must have 1 to %d bytes", maxCalledName)
 	case len(call.Arguments) > wire.MaxCallArguments:
 		return nil, identity.Errorf(identity.CodeTooLarge, "the arguments have %d bytes; at most %d are allowed", len(call.Arguments), wire.MaxCallArguments)
 	case validToolCall(call.RequiredScope, "") != nil:

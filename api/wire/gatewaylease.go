@@ -36,8 +36,8 @@ type EndedCalls struct {
 // CallCounts classifies the calls that were in progress at a stop.
 type CallCounts struct {
 	Ended         int64 `json:"ended" doc:"calls that had reached a tool; the gateway has closed them"`
-	AskedToCancel int64 `json:"asked_to_cancel,omitempty" doc:"ended calls whose MCP server also received a cancellation, because a closed connection does not cancel them"`
-	Unknown       int64 `json:"unknown,omitempty" doc:"calls that were in progress when an earlier process of the gateway died"`
+	AskedToCancel int64 `json:"asked_to_cancel,omitempty" doc:"ended or unknown calls whose MCP server also received a cancellation, because a closed connection does not cancel them"`
+	Unknown       int64 `json:"unknown,omitempty" doc:"calls that were in progress when an earlier process of the gateway died, and tasks or disconnected MCP calls that may have finished before the stop"`
 }
 
 // GatewayLease is a validator's lease with the settings that it covers.

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -54,4 +56,40 @@ func TestGatewayExecGivesTheServerOnlyItsOwnSecrets(t *testing.T) {
 	require.NotContains(t, log.String(), "DEPUTY_")
 	require.DirExists(t, filepath.Join(home, ".local", "state", "deputy", "spool"))
 	agent.RequireOutcomes("")
+}
+
+func TestGatewayExecReusesItsSpoolAfterAKill(t *testing.T) {
+	files, spool := testgateway.NewFiles(t), t.TempDir()
+	agent := files.Agent(t)
+	const call = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"read"}}` + "\n"
+	command := func(output string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "gateway", "exec", "--application", "files", "--tool", "read=files.read", "--spool", spool,
+			"sh", "-c", "read line; echo '"+output+"'; cat")
+		cmd.Env = []string{
+			asCommand + "=1", "HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH"), envAddress + "=" + files.Cluster.URL(0),
+			envToken + "=" + files.Cluster.RootToken(), envSessionToken + "=" + agent.Token(0),
+		}
+		return cmd
+	}
+	first := command(`{"jsonrpc":"2.0","method":"notifications/progress"}`)
+	in, err := first.StdinPipe()
+	require.NoError(t, err)
+	out, err := first.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, first.Start())
+	io.WriteString(in, call)
+	line, _ := bufio.NewReader(out).ReadString('\n')
+	require.Contains(t, line, "progress")
+	require.NoError(t, first.Process.Kill())
+	require.EqualError(t, first.Wait(), "signal: killed")
+
+	second := command(`{"jsonrpc":"2.0","id":1,"result":{}}`)
+	in, err = second.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, second.Start())
+	io.WriteString(in, call)
+	agent.RequireOutcomes("unknown", "")
+	in.Close()
+	require.NoError(t, second.Wait())
+	require.NoDirExists(t, filepath.Join(spool, "2"))
 }

@@ -33,6 +33,8 @@ type Request struct {
 	Content func() wire.CallContent
 	// Protocol marks a message that runs no tool, such as a handshake or a list. It needs no scope, decision or record.
 	Protocol bool
+	// Continues marks input for running work. The limit of detached calls does not refuse it.
+	Continues bool
 	// Listening marks a stream without an end of its own. It ends when the token expires, and at the start of a shutdown.
 	Listening bool
 	// Prepare, if set, connects to the tool before the decision, which may use up an approval.
@@ -51,7 +53,7 @@ func (r *Route) Admit(ctx context.Context, request *Request) (*Call, *Refusal) {
 	// The call is open before the last check of its token. A stop therefore either fails that check or finds the call.
 	c := &Call{ID: decision.ID, Caller: request.Caller, route: r, began: time.Now()}
 	c.open = r.guard.uplink.Open(ctx, request.Caller.Claims)
-	if refusal := r.guard.load.enter(c); refusal != nil {
+	if refusal := r.guard.load.enter(c, !request.Protocol && !request.Continues); refusal != nil {
 		c.open.Close(uplink.Ending{})
 		return nil, r.Count(refusal)
 	}

@@ -28,6 +28,7 @@ type Call struct {
 	open      *uplink.Call
 	began     time.Time
 	listening bool
+	slot      *quota // load.mu guards it
 	expiry    *time.Timer
 	ticket    spool.Ticket
 	recorded  bool
@@ -40,6 +41,7 @@ type Outcome struct {
 	// Interrupted is true if the whole request had reached the tool, and its response was unfinished. Receipts count only such calls.
 	Interrupted   bool
 	AskedToCancel bool // the tool has accepted a cancellation
+	Unknown       bool // with Interrupted: the tool may have finished earlier, unobserved
 }
 
 // Context ends when the call must end. Ended then gives the reason.
@@ -57,6 +59,9 @@ func (c *Call) EndAtShutdown() {
 		c.Cancel(errShutdown)
 	}
 }
+
+// Detach frees the slot of a call whose work continues without a connection. If it returns false, finish the call.
+func (c *Call) Detach() bool { return c.route.guard.load.detach(c) }
 
 // Listen sets Request.Listening after the admission.
 func (c *Call) Listen() {
@@ -102,6 +107,6 @@ func (c *Call) Finish(o Outcome) {
 		r.guard.spool.Finish(c.ticket, spool.Outcome{Time: identity.InstantOf(now), Reason: string(o.Code), Status: o.Status, AskedToCancel: o.AskedToCancel})
 		r.countCall(o.Code, now.Sub(c.began))
 	}
-	c.open.Close(uplink.Ending{Interrupted: o.Interrupted && c.recorded, AskedToCancel: o.AskedToCancel && c.recorded})
+	c.open.Close(uplink.Ending{Interrupted: o.Interrupted && c.recorded, AskedToCancel: o.AskedToCancel && c.recorded, Unknown: o.Unknown})
 	r.guard.load.leave(c)
 }

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"context"
 	"io"
 	"net/http"
 
@@ -17,6 +18,7 @@ const (
 
 // buffer holds the unprocessed part of a server's response, within the caller's budget.
 type buffer struct {
+	ctx    context.Context // ends a wait for the budget
 	source io.Reader
 	route  *guard.Route
 	caller *guard.Caller
@@ -51,8 +53,8 @@ func (b *buffer) fill() error {
 func (b *buffer) resize(size int) error {
 	needed := max(0, size-freeBytes)
 	if needed <= b.reserved {
-		b.route.Release(b.caller, b.reserved-needed)
-	} else if b.route.Reserve(b.caller, needed-b.reserved) != nil {
+		b.route.ReleaseResponse(b.caller, b.reserved-needed)
+	} else if !b.route.ReserveResponse(b.ctx, b.caller, b.reserved, needed-b.reserved) {
 		return badReply("does not fit into the gateway's buffers (limits.buffer_mib)")
 	}
 	b.space, b.reserved = make([]byte, size), needed
@@ -79,7 +81,7 @@ func (b *buffer) readAll(length int64) (_ []byte, err error) {
 
 func (b *buffer) release() {
 	if b != nil {
-		b.route.Release(b.caller, b.reserved)
+		b.route.ReleaseResponse(b.caller, b.reserved)
 	}
 }
 

@@ -27,7 +27,7 @@ type Call struct {
 
 	enforcer *Enforcer
 	peer     Peer
-	scope    string
+	starts   need // zero unless the request can start a task
 	runs     bool
 	settled  chan struct{} // closed when nothing is left to cancel
 	progress progress      // Enforcer.mu guards it
@@ -47,8 +47,29 @@ type requestKey struct {
 
 func (p Peer) key(id ID) requestKey { return requestKey{ownerOf(p.Caller), p.Session, id} }
 
-// Sender delivers a message of the gateway's own, and reports whether the server accepted it.
-type Sender func(context.Context, *Message) bool
+// Cancellation is a server's reaction to a cancellation.
+type Cancellation int
+
+// Only a task's cancellation can be confirmed, because a notification has no response.
+const (
+	NotAccepted Cancellation = iota
+	Accepted
+	Confirmed
+)
+
+// Cancellation interprets the response to tasks/cancel.
+func (r *Reply) Cancellation() Cancellation {
+	switch {
+	case r.isError || !r.body.present():
+		return NotAccepted
+	case r.body.get("status").text() == "cancelled":
+		return Confirmed
+	}
+	return Accepted
+}
+
+// Sender delivers a cancellation. If that is a request, it waits for the response.
+type Sender func(context.Context, *Message) Cancellation
 
 func newCall(e *Enforcer, peer Peer, m *Message) *Call {
 	request := Message{ID: m.ID, Method: m.Method, version: m.version, cancels: m.cancels, changes: m.changes}
@@ -153,13 +174,13 @@ func (c *Call) Answer(reply *Reply) {
 
 // adopt makes the call the watcher of a running task. A poll adopts a task that started at another gateway process.
 func (c *Call) adopt(state taskState) bool {
-	if state.id == "" || len(state.id) > maxName || !c.runs && c.Request.Method != "tasks/get" {
+	if state.id == "" || len(state.id) > maxName || !c.startsTasks() && c.Request.Method != "tasks/get" {
 		return false
 	}
 	tasks, key := &c.enforcer.tasks, keyOfTask(c.Caller, state.id)
 	t := tasks.byKey[key]
-	if t == nil || c.runs {
-		t = &task{scope: c.scope}
+	if t == nil || c.startsTasks() {
+		t = &task{origin: c.origin()}
 		tasks.put(key, t)
 	}
 	if state.over || t.watcher != nil || c.progress.settled {
@@ -206,16 +227,19 @@ func (c *Call) Settled() <-chan struct{} { return c.settled }
 // Watch keeps the call open until its work ends, and cancels the work at a stop. status is that of the HTTP response, or 0.
 func (c *Call) Watch(status int, send Sender) {
 	c.EndAtShutdown()
-	select {
-	case <-c.settled:
-	case <-c.Context().Done():
-	case <-time.After(cmp.Or(c.state().task.ttl, maxWatch)):
+	if c.Detach() {
+		select {
+		case <-c.settled:
+		case <-c.Context().Done():
+		case <-time.After(cmp.Or(c.state().task.ttl, maxWatch)):
+		}
 	}
 	switch state, why := c.state(), c.Ended(); {
 	case state.settled:
 		c.Finish(guard.Outcome{Code: state.code, Status: status})
 	case why != nil && (why.Code == guard.CodeStopped || why.Code == guard.CodeLeaseLost):
-		c.Interrupt(why, status, send)
+		result := c.cancel(why, send) // without a confirmation, the work may have ended long ago
+		c.Finish(guard.Outcome{Code: why.Code, Status: status, Interrupted: true, AskedToCancel: result != NotAccepted, Unknown: result != Confirmed})
 	default: // the agent may collect the result through another gateway
 		c.Finish(guard.Outcome{Code: codeUnknownOutcome, Status: status})
 	}
@@ -223,10 +247,16 @@ func (c *Call) Watch(status int, send Sender) {
 
 // Interrupt asks the server to cancel the call's request or task, and finishes the call.
 func (c *Call) Interrupt(why *guard.Refusal, status int, send Sender) {
+	c.Finish(guard.Outcome{Code: why.Code, Status: status, Interrupted: true, AskedToCancel: c.cancel(why, send) != NotAccepted})
+}
+
+func (c *Call) cancel(why *guard.Refusal, send Sender) Cancellation {
+	if c.Request.Method == "initialize" { // MCP forbids cancelling it
+		return NotAccepted
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), cancelTimeout)
 	defer cancel()
-	asked := c.Request.Method != "initialize" && send(ctx, c.cancellation(why)) // MCP forbids cancelling initialize
-	c.Finish(guard.Outcome{Code: why.Code, Status: status, Interrupted: true, AskedToCancel: asked})
+	return send(ctx, c.cancellation(why))
 }
 
 // ownMeta is the member _meta in the gateway's own requests.

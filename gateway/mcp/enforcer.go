@@ -10,6 +10,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/gateway/guard"
+	"github.com/deputy-id/deputy/identity"
 )
 
 // Enforcer applies a route's rules to messages, and follows the work that a stop must cancel.
@@ -57,6 +58,9 @@ func (n need) tool() string {
 	if n.kind == kindTool || n.kind == "" {
 		return n.name
 	}
+	if n.kind == kindResource {
+		n.name = canonicalURI(n.name)
+	}
 	return n.kind + ":" + n.name
 }
 
@@ -86,7 +90,7 @@ func (e *Enforcer) Admit(peer Peer, m *Message, admit func(*guard.Request) (*gua
 	}
 	admitted, refused := admit(&guard.Request{
 		Caller: peer.Caller, Tool: decisive.tool(), Scope: decisive.scope, Protocol: !runs && !lacking, Listening: m.Listens(),
-		AllScopes: scopesOf(needs), Content: func() wire.CallContent { return wire.CallContent{Arguments: m.arguments} },
+		AllScopes: scopesOf(needs), Content: m.content, Continues: m.updatesTask(),
 	})
 	if refused != nil {
 		c.forget()
@@ -94,8 +98,31 @@ func (e *Enforcer) Admit(peer Peer, m *Message, admit func(*guard.Request) (*gua
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	c.Call, c.scope, c.runs, c.Request.task = admitted, decisive.scope, runs, m.task
+	c.Call, c.runs, c.Request.task = admitted, runs, m.task
+	if runs && !m.updatesTask() {
+		c.starts = needs[0]
+	}
 	return c, nil
+}
+
+// content returns what policies read and approvals are bound to.
+func (m *Message) content() wire.CallContent {
+	content := wire.CallContent{Arguments: m.arguments}
+	switch {
+	case m.updatesTask():
+		params := valueOf(m.Data).get("params")
+		content.Arguments = slices.Concat([]byte(`{"taskId":`), quote(m.task))
+		if input := params.get("inputResponses"); input.present() {
+			content.Arguments = slices.Concat(content.Arguments, []byte(`,"inputResponses":`), input.raw)
+		}
+		content.Arguments = append(content.Arguments, '}')
+	case m.Method == "resources/read" && canonicalURI(m.uri) != m.uri: // the server may distinguish the spellings
+		content.Target = m.Method + " " + m.uri
+	}
+	if len(content.Arguments) > wire.MaxCallArguments {
+		content.Arguments, content.OpaqueHash = nil, identity.HashArguments(string(content.Arguments))
+	}
+	return content
 }
 
 // prepare checks the revision and the ids, and returns the needs of the message's tasks.
@@ -140,11 +167,13 @@ func (e *Enforcer) needs(m *Message) (needs []need, runs bool) {
 			needs = append(needs, need{kindResource, uri, e.resources.uriScope(uri)})
 		}
 		return needs, false
+	case "tasks/update": // unsealTasks adds its need
+		return nil, true
 	case "completion/complete":
 		return e.completionNeeds(m), false
 	case "initialize", "server/discover", "ping", "logging/setLevel", "resources/unsubscribe",
 		"tools/list", "prompts/list", "resources/list", "resources/templates/list",
-		"tasks/list", "tasks/get", "tasks/result", "tasks/update", "tasks/cancel":
+		"tasks/list", "tasks/get", "tasks/result", "tasks/cancel":
 		return nil, false
 	}
 	return []need{{kindMethod, m.Method, ""}}, true

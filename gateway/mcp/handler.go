@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -258,13 +259,28 @@ func ownHeaders(m *Message, version, session string) http.Header {
 // sender does not refer to the exchange, whose buffers are released.
 func (x *exchange) sender() Sender {
 	h, c, version := x.handler, x.call, x.version
-	return func(ctx context.Context, m *Message) bool {
+	return func(ctx context.Context, m *Message) Cancellation {
 		header := ownHeaders(m, version, c.peer.Session)
 		upstream.Identify(header, c.Call)
-		status, err := h.upstream.Post(ctx, header, m.Data)
-		if status/100 != 2 {
-			h.logger.Warn("the MCP server did not accept a cancellation", "call", c.ID, "status", status, "error", err)
+		result := NotAccepted
+		err := h.upstream.Ask(ctx, header, m.Data, func(response *http.Response) error {
+			if response.StatusCode/100 != 2 {
+				return fmt.Errorf("status %d", response.StatusCode)
+			}
+			in := h.newBuffer(ctx, c.Caller, response.Body)
+			defer in.release()
+			if !m.IsRequest() {
+				_, _ = in.readAll(response.ContentLength) // a server may drop the message if its connection closes early
+				result = Accepted
+				return nil
+			}
+			reply, err := firstResponse(in, response)
+			result = reply.Cancellation()
+			return err
+		})
+		if result == NotAccepted {
+			h.logger.Warn("the MCP server did not accept a cancellation", "call", c.ID, "error", err)
 		}
-		return status/100 == 2
+		return result
 	}
 }

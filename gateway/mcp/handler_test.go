@@ -33,6 +33,10 @@ func TestRoute(t *testing.T) {
 		"a stop cancels earlier calls":                      testCancellation,
 		"calls that end unattended are not cancelled":       testUnattendedEnd,
 		"tasks are sealed and cancelled":                    testTasks,
+		"unconfirmed cancellations count as unknown":        testUnconfirmed,
+		"tasks keep their rules at other gateways":          testMovedTask,
+		"tasks can be cancelled at the limit":               testTaskLimit,
+		"redirects are not passed on":                       testRedirect,
 		"expiry ends only listening streams":                testExpiry,
 		"bad responses are explained and free their memory": testBadResponses,
 	} {
@@ -214,7 +218,11 @@ func testCancellation(s *scene) {
 			a.events("id: 1\n\n").end()
 			require.NotContains(s, r.rest(), "error")
 		}
-		cancellation := s.stopAndCancel()
+		want := wire.CallCounts{Unknown: 1, AskedToCancel: 1}
+		if strings.HasSuffix(situation, "connected") { // the gateway still reads the response
+			want.Ended, want.Unknown = 1, 0
+		}
+		cancellation := s.stopAndCancel("", want)
 		require.Contains(s, cancellation.body, `"notifications/cancelled","params":{"requestId":1,`)
 		require.Equal(s, "s1", cancellation.Header.Get("Mcp-Session-Id"))
 	}
@@ -260,7 +268,7 @@ func testTasks(s *scene) {
 	s.call(modernRead, result(1, `"resultType":"task",`+working), modern("tools/call", "read")...)
 	a, got := s.call(request(1, "tasks/get", `"taskId":"`+id+`",`+meta), result(1, working), modern("tasks/get", id)...)
 	require.Contains(s, got, id)
-	for method, a := range map[string]*arrival{"tasks/get": a, "tasks/cancel": s.stopAndCancel()} {
+	for method, a := range map[string]*arrival{"tasks/get": a, "tasks/cancel": s.stopAndCancel(result(1, `"status":"cancelled"`), wire.CallCounts{Ended: 1, AskedToCancel: 1})} {
 		require.Contains(s, a.body, method+`","params":{"taskId":"t1","_meta"`)
 		require.Equal(s, []string{method, "t1"}, []string{a.Header.Get("Mcp-Method"), a.Header.Get("Mcp-Name")})
 	}
@@ -298,4 +306,70 @@ func testBadResponses(s *scene) {
 		go func() { a.events(events).end() }()
 		require.Equal(s, progress+events, r.rest())
 	}
+}
+
+// startTask returns the member taskId for later requests.
+func (s *scene) startTask() string {
+	_, got := s.call(read, result(1, `"task":{"taskId":"t1","status":"working"}`))
+	return `"taskId":"` + taskID.FindString(got) + `"`
+}
+
+func testUnconfirmed(s *scene) {
+	for response, asked := range map[string]int64{`{"id":1,"error":{"code":-32602}}`: 0, result(1, ""): 1} {
+		s.token = s.agent.Token(0)
+		s.startTask()
+		s.stopAndCancel(response, wire.CallCounts{Unknown: 1, AskedToCancel: asked})
+	}
+}
+
+func testMovedTask(s *scene) {
+	id := s.startTask()
+	poll := request(1, "tasks/get", id)
+	s.startGateway()
+	s.as(s.agent.Token(0, "files.write")).refused(403, "files.read", poll)
+	s.call(request(1, "tasks/update", id+`,"inputResponses":{}`), result(1, ""))
+	s.agent.RequireOutcomes("")
+	_, got := s.as(s.agent.Token(0)).call(poll, result(1, `"taskId":"t1","status":"completed"`))
+	require.Contains(s, got, id)
+	s.stopAndCancel("", wire.CallCounts{Unknown: 1})
+	s.startGateway()
+	s.as(s.agent.Token(0)).refused(200, "Unknown task", poll)
+}
+
+func testTaskLimit(s *scene) {
+	s.config.Limits.OpenCallsPerCaller = 4
+	s.startGateway()
+	id := s.startTask()
+	for _, other := range []string{"a", "b", "c"} {
+		s.call(read, result(1, `"task":{"taskId":"`+other+`"}`))
+	}
+	s.call(request(1, "tasks/update", id), result(1, ""))
+	s.call(request(1, "tasks/cancel", id), result(1, ""))
+}
+
+func testRedirect(s *scene) {
+	wait := s.send(read)
+	a := s.next()
+	a.w.Header().Set("Location", "/mcp/?key=hunter2")
+	a.w.WriteHeader(307)
+	a.end()
+	r := wait(502)
+	require.Empty(s, r.Header.Get("Location"))
+	require.Contains(s, r.rest(), "route's upstream")
+}
+
+func TestNodesDecideURIsUpdatesAndLargeCalls(t *testing.T) {
+	s := newScene(t, testgateway.NewFiles(t))
+	_, err := s.files.Admin.CreatePolicy(s.Context(), wire.PolicyRequest{
+		ID: "closed", Text: `forbid (principal, action == Action::"CallTool", resource) when { resource.name like "resource:file:///docs/*secret" || resource.name == "task:read" };`,
+	}, client.Fenced(testgateway.Patience))
+	require.NoError(s, err)
+	s.config.Limits.BodyKiB, s.config.Limits.BufferMiB = 2048, 8
+	s.startGateway()
+	long := `"uri":"file:///docs/` + strings.Repeat("é", 4000)
+	s.call(request(1, "resources/read", long+`"`), result(1, ""))
+	s.refused(200, "policy closed", request(1, "resources/read", long+`/%73ecret"`))
+	s.call(request(1, "tools/call", `"name":"read","arguments":{"text":"`+strings.Repeat("x", wire.MaxCallArguments)+`"}`), result(1, ""))
+	s.agent.RequireOutcomes("", "")
+	s.refused(200, "policy closed", request(1, "tasks/update", s.startTask()+`,"inputResponses":{}`))
 }

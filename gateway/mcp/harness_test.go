@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/gateway"
 	"github.com/deputy-id/deputy/test/testgateway"
 )
 
@@ -22,6 +24,7 @@ type scene struct {
 	files      *testgateway.Files
 	agent      *testgateway.Agent
 	url, token string
+	config     gateway.Config
 	arrivals   chan *arrival
 }
 
@@ -46,7 +49,7 @@ func newScene(t *testing.T, files *testgateway.Files) *scene {
 	}))
 	t.Cleanup(server.Close)
 	s.token = s.agent.Token(0, "files.read")
-	s.url = testgateway.Start(t, files.Cluster, fmt.Sprintf(`
+	s.config = testgateway.Config(t, files.Cluster, fmt.Sprintf(`
 name: %s
 limits: {body_kib: 64, buffer_mib: 1}
 routes:
@@ -58,8 +61,16 @@ routes:
     tools: {"read*": files.read, write: files.write}
     prompts: {draft: files.write}
     resources: {"file:///docs/*": files.read, "file:///docs/hr/*": files.write, "file:///keys": files.admin}
-  - {<<: *files, path: /mcp-trial, mode: report-only}`, s.agent.ID, server.URL)).URL() + "/mcp"
+  - {<<: *files, path: /mcp-trial, mode: report-only}`, s.agent.ID, server.URL))
+	s.startGateway()
 	return s
+}
+
+// startGateway moves the agent to a new gateway with the same API token.
+func (s *scene) startGateway() {
+	s.config.Spool.Dir = s.TempDir()
+	g, _ := testgateway.Run(s.T, s.config)
+	s.url = g.URL() + "/mcp"
 }
 
 func (s *scene) as(token string) *scene {
@@ -198,13 +209,12 @@ func (s *scene) initialize() []string {
 }
 
 // stopAndCancel stops the agent, which has one call that needs a cancellation, and returns that cancellation.
-func (s *scene) stopAndCancel() *arrival {
+func (s *scene) stopAndCancel(response string, want wire.CallCounts) *arrival {
 	s.Helper()
 	accepted := make(chan *arrival, 1)
-	go func() { accepted <- (<-s.arrivals).json("") }()
-	counts := s.agent.Stop()
-	require.Equal(s, []int64{1, 1}, []int64{counts.Ended, counts.AskedToCancel})
+	go func() { accepted <- (<-s.arrivals).json(response) }()
+	require.Equal(s, want, s.agent.Stop())
 	return <-accepted
 }
 
-var taskID = regexp.MustCompile(`t1\.[\w-]+`)
+var taskID = regexp.MustCompile(`t1\.[\w.-]+`)

@@ -56,6 +56,8 @@ func (m *Message) IsRequest() bool { return m.Method != "" && m.ID != "" }
 // Listens reports whether the request opens a stream without an end of its own.
 func (m *Message) Listens() bool { return m.Method == "subscriptions/listen" }
 
+func (m *Message) updatesTask() bool { return m.Method == "tasks/update" }
+
 func (m *Message) modern() bool { return m.version >= revision }
 
 // Parse refuses every text that a server could read differently. With a refusal, the message serves only to write the response.
@@ -131,6 +133,8 @@ func (m *Message) readParams(r *strictjson.Reader) {
 			m.readMeta(r)
 		case "taskId":
 			m.task, m.namesTasks = readName(r), true
+		case "inputResponses": // listed so that other spellings are refused
+			r.Skip()
 		case "requestId":
 			m.cancels = readID(r)
 		case "notifications":
@@ -138,7 +142,7 @@ func (m *Message) readParams(r *strictjson.Reader) {
 		default:
 			m.readCompletion(r, name)
 		}
-	}, "name", "uri", "arguments", "_meta", "taskId", "requestId", "notifications", "ref", "argument", "context")
+	}, "name", "uri", "arguments", "_meta", "taskId", "inputResponses", "requestId", "notifications", "ref", "argument", "context")
 }
 
 func (m *Message) readMeta(r *strictjson.Reader) {

@@ -153,7 +153,7 @@ func (x *exchange) reloadTools() error {
 	for range maxToolPages {
 		body := fmt.Appendf(nil, `{"jsonrpc":"2.0","id":"deputy","method":"tools/list","params":{%s%s}}`, cursor, ownMeta)
 		err := x.upstream.Ask(ctx, header, body, func(response *http.Response) error {
-			in := x.newBuffer(response.Body)
+			in := x.newBuffer(ctx, x.peer.Caller, response.Body)
 			defer in.release()
 			reply, err := firstResponse(in, response)
 			for tool := range reply.body.get("tools").elements {

@@ -20,6 +20,7 @@ type Reply struct {
 	ID     ID
 	Method string // "" in a response
 
+	call    *Call // that the reply belongs to; may be nil
 	data    []byte
 	body    value // result or params
 	isError bool
@@ -65,13 +66,15 @@ func ReadReply(data []byte) (Reply, bool) {
 // filter edits one reply for one caller.
 type filter struct {
 	*Enforcer
-	caller *guard.Caller
-	edits  edits
+	caller  *guard.Caller
+	edits   edits
+	call    *Call
+	created string // the id of a task that call has just started
 }
 
 // Filter returns the reply as the caller may see it, or nil. It must precede Call.Answer.
 func (e *Enforcer) Filter(caller *guard.Caller, r *Reply) []byte {
-	f := filter{Enforcer: e, caller: caller}
+	f := filter{Enforcer: e, caller: caller, call: r.call}
 	switch r.Method {
 	case "":
 		f.result(r)
@@ -120,6 +123,9 @@ func (f *filter) result(r *Reply) {
 	}
 	switch {
 	case task.present():
+		if f.call.startsTasks() {
+			f.created = task.get("taskId").text()
+		}
 		r.task = f.task(task)
 	case !f.route.ReportOnly && (cacheable || listed && modern):
 		f.edits.set(r.body, "cacheScope", `"private"`) // a shared cache would bypass the scopes
@@ -184,7 +190,11 @@ func (f *filter) task(object value) taskState {
 
 func (f *filter) sealTask(id value) {
 	if id.kind() == '"' {
-		f.edits.replace(id, quote(f.seal(f.caller, sealTask, id.text())))
+		t, found := f.findTask(f.caller, id.text())
+		if !found || id.text() == f.created { // a restarted server may use an id again
+			t.origin = f.call.origin()
+		}
+		f.edits.replace(id, quote(f.sealTaskID(f.caller, id.text(), t.origin)))
 	}
 }
 

@@ -3,6 +3,7 @@ package mcp
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -13,13 +14,17 @@ import (
 	"github.com/deputy-id/deputy/gateway/guard"
 )
 
-func (x *exchange) newBuffer(source io.Reader) *buffer {
-	return &buffer{source: source, route: x.route, caller: x.peer.Caller, limit: int(max(x.maxBody, DefaultMaxMessage))}
+func (h *handler) newBuffer(ctx context.Context, caller *guard.Caller, source io.Reader) *buffer {
+	return &buffer{ctx: ctx, source: source, route: h.route, caller: caller, limit: int(max(h.maxBody, DefaultMaxMessage))}
 }
 
 // inspect seals the session id of the server's response, and filters its body.
 func (x *exchange) inspect(response *http.Response) error {
 	h := response.Header
+	if response.StatusCode/100 == 3 { // Location may repeat a key from the upstream's query
+		return guard.Refuse(http.StatusBadGateway, guard.CodeToolError,
+			"the MCP server sent a redirect (%d); an operator must set the route's upstream to the final address, which often differs by a trailing slash", response.StatusCode)
+	}
 	if isEncoded(h) {
 		return badReply("is compressed, although the gateway did not accept that")
 	}
@@ -31,7 +36,7 @@ func (x *exchange) inspect(response *http.Response) error {
 	default:
 		h.Set(headerSession, x.seal(x.peer.Caller, sealSession, session))
 	}
-	x.in = x.newBuffer(response.Body)
+	x.in = x.newBuffer(x.call.Context(), x.peer.Caller, response.Body)
 	if isEventStream(h) {
 		h.Set("Content-Type", typeEvents)
 		h.Del("Content-Length")
@@ -60,19 +65,17 @@ func (x *exchange) receive(data []byte) ([]byte, bool) {
 	if !ok {
 		return nil, false
 	}
-	data = x.Filter(x.peer.Caller, &reply)
-	switch {
-	case reply.Method != "":
-	case x.message.IsRequest() && (reply.body.present() || reply.isError) && (reply.ID == x.message.ID || x.peer.Session == ""):
-		x.call.Answer(&reply)
-		x.answered = true
-	default: // a resumed stream carries the response to an earlier request
-		if earlier := x.find(x.peer, reply.ID); earlier != nil {
-			if earlier.Stopped() {
-				return nil, true
-			}
-			earlier.Answer(&reply)
+	reply.call = x.call
+	own := x.message.IsRequest() && (reply.body.present() || reply.isError) && (reply.ID == x.message.ID || x.peer.Session == "")
+	if reply.Method == "" && !own { // a resumed stream carries the response to an earlier request
+		if reply.call = x.find(x.peer, reply.ID); reply.call != nil && reply.call.Stopped() {
+			return nil, true
 		}
+	}
+	data = x.Filter(x.peer.Caller, &reply)
+	if reply.Method == "" && reply.call != nil {
+		reply.call.Answer(&reply)
+		x.answered = x.answered || own
 	}
 	return data, true
 }

@@ -61,3 +61,16 @@ func TestAnotherSpellingGetsNoOtherScope(t *testing.T) {
 	require.Equal(t, []string{"hr"}, resources.templateScopes("db://hr/{id}{?fields}"))
 	require.Contains(t, resources.templateScopes("file:///{path}"), "")
 }
+
+func TestPoliciesGetOneSpellingOfAURI(t *testing.T) {
+	for want, uris := range map[string][]string{
+		"file:///srv/secret":          {"file:///srv/%73ecret", "file:///srv//secret/", "FILE://localhost/srv%2fsecret?a#b", "file:/srv/%2573ecret "},
+		"file:///A%20b/%C3%A9":        {"file:///A b/é", "file:///A%20b/%c3%a9"},
+		"https://example.com/a?b=%2F": {"https://user@Example.com.:443/a?%62=%2f#c"},
+		"urn:a:b":                     {"urn:a:%62"},
+	} {
+		for _, uri := range append(uris, want) {
+			require.Equal(t, want, canonicalURI(uri), uri)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"slices"
 	"strings"
@@ -10,12 +11,12 @@ import (
 	"github.com/deputy-id/deputy/identity"
 )
 
-// maxTasks bounds the remembered tasks of a route, at about 150 bytes each. A forgotten task is still protected by its seal.
+// maxTasks bounds the remembered tasks of a route, at about 250 bytes each. A forgotten task is still protected by its seal.
 const maxTasks = 16384
 
 // task is what this process knows about work that outlives its request.
 type task struct {
-	scope   string // "" if another process saw its start
+	origin
 	stopped bool
 	watcher *Call // stays open while the task runs, so that a stop finds it
 }
@@ -48,9 +49,21 @@ func (e *Enforcer) findTask(caller *guard.Caller, id string) (task, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if t := e.tasks.byKey[key]; t != nil {
-		return *t, true
+		found := *t
+		found.stopped = t.stopped || t.outdated(caller)
+		return found, true
 	}
 	return task{}, false
+}
+
+// learnTask remembers a task of another process, so that replies give it the same id.
+func (e *Enforcer) learnTask(caller *guard.Caller, id string, o origin) {
+	key := keyOfTask(caller, id)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if o.known() && e.tasks.byKey[key] == nil {
+		e.tasks.put(key, &task{origin: o})
+	}
 }
 
 // endTask closes the call that watches a task.
@@ -70,16 +83,18 @@ func (e *Enforcer) unsealTasks(caller *guard.Caller, m *Message) (needs []need, 
 	places := []value{params.get("taskId"), params.get("_meta", metaTask, "taskId"), root.get("result", "_meta", metaTask, "taskId")}
 	var changes edits
 	for i, place := range slices.AppendSeq(places, params.get("notifications", "taskIds").elements) {
-		id, ok := e.unseal(caller, sealTask, place.text())
+		id, sealed, ok := e.unsealTaskID(caller, place.text())
 		if !place.present() || !ok && !m.IsRequest() { // responses and notifications may name the client's own tasks
 			continue
 		}
+		e.learnTask(caller, id, sealed)
 		t, _ := e.findTask(caller, id)
-		if !ok || t.stopped && m.IsRequest() {
+		if !ok || m.IsRequest() && (t.stopped || sealed.outdated(caller)) {
 			return nil, unknown(kindTask, place.text())
 		}
-		if t.scope != "" {
-			needs = append(needs, need{kindTask, id, t.scope})
+		// A task of unknown origin has no rule. The only agent of a server may still read and cancel it.
+		if o := cmp.Or(t.origin, sealed); o.known() || m.updatesTask() || e.key != nil && m.IsRequest() {
+			needs = append(needs, need{kindTask, cmp.Or(o.tool, id), o.scope})
 		}
 		if i == 0 {
 			m.task = id

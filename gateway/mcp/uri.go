@@ -18,6 +18,8 @@ var (
 	repeatedSlashes    = regexp.MustCompile(`//+`)
 	pathParameters     = regexp.MustCompile(`;[^/]*`)
 	userAndPort        = regexp.MustCompile(`^([^/]*//)(?:[^/]*@)?([^/]*?)\.?(?::[0-9]*)?(/|$)`)
+	uriParts           = regexp.MustCompile(`^([a-zA-Z][a-zA-Z0-9+.-]*:)?(//[^/?#]*)?([^?#]*)(\?[^#]*)?`)
+	defaultPorts       = map[string]string{"http:": ":80", "https:": ":443"}
 	templateExpression = regexp.MustCompile(`(\{[^}]*\})+`) // RFC 6570
 )
 
@@ -76,6 +78,24 @@ func unescape(text string) string {
 		})
 	}
 	return text
+}
+
+// canonicalURI is the spelling that policies and records get. Unlike normalURI, it is a valid URI and keeps the path's case.
+func canonicalURI(uri string) string {
+	parts := uriParts.FindStringSubmatch(strings.TrimSpace(uri)) // every text matches
+	scheme, host, path, query := strings.ToLower(parts[1]), parts[2], unescape(parts[3]), parts[4]
+	if scheme == "file:" {
+		host, path, query = "//", "/"+path, ""
+	} else if host != "" {
+		host = strings.ToLower(unescape(host[max(2, strings.LastIndexByte(host, '@')+1):]))
+		host = (&url.URL{Host: strings.TrimRight(strings.TrimSuffix(host, defaultPorts[scheme]), ".:")}).String()
+		host = "//" + strings.TrimPrefix(host, "//")
+	}
+	path = strings.TrimSuffix(repeatedSlashes.ReplaceAllString(path, "/"), "/")
+	query = percentEscape.ReplaceAllStringFunc(query, func(escape string) string {
+		return strings.ReplaceAll(url.QueryEscape(unescape(escape)), "+", "%20")
+	})
+	return scheme + host + (&url.URL{Path: path}).EscapedPath() + strings.TrimSuffix(query, "?")
 }
 
 // normalURI removes the differences that URL parsers and file systems ignore.

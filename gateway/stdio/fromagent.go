@@ -123,8 +123,23 @@ func (r *relay) follow(q *request) {
 	q.Watch(0, r.send)
 }
 
-func (r *relay) send(ctx context.Context, m *mcp.Message) bool {
-	return r.server.write(ctx, m.Data) == nil
+func (r *relay) send(ctx context.Context, m *mcp.Message) mcp.Cancellation {
+	response := make(chan mcp.Cancellation, 1)
+	if m.IsRequest() {
+		r.cancellations.Store(m.ID, response)
+		defer r.cancellations.Delete(m.ID)
+	} else {
+		response <- mcp.Accepted
+	}
+	if r.server.write(ctx, m.Data) != nil {
+		return mcp.NotAccepted
+	}
+	select {
+	case result := <-response:
+		return result
+	case <-ctx.Done():
+		return mcp.NotAccepted
+	}
 }
 
 // take reports whether the caller is the first to end a pending request. It must then call responded.

@@ -40,6 +40,10 @@ func (r *relay) printStray(text []byte) {
 
 // respond drops a response that no request waits for.
 func (r *relay) respond(reply *mcp.Reply) {
+	if waiting, ok := r.cancellations.LoadAndDelete(reply.ID); ok {
+		waiting.(chan mcp.Cancellation) <- reply.Cancellation()
+		return
+	}
 	r.mu.Lock()
 	q := r.pending[reply.ID]
 	delete(r.abandoned, reply.ID)

@@ -39,6 +39,8 @@ type relay struct {
 	responses sync.WaitGroup // until each request has its response, except for subscriptions
 	explained sync.WaitGroup // errors of ended calls that are being written
 
+	cancellations sync.Map // from the id of an unanswered tasks/cancel to its chan mcp.Cancellation
+
 	mu          sync.Mutex
 	open        map[*request]struct{} // including those that watch a task
 	pending     map[mcp.ID]*request   // the goroutine that removes one writes its response
@@ -62,8 +64,12 @@ func (r *relay) run(ctx context.Context) (code int, err error) {
 	go r.announceScopes()
 	serverDone := start(func() { readLines(r.server.out, r.MaxMessage, r.fromServer) })
 	agentDone := start(func() {
-		readLines(r.In, r.MaxMessage, r.fromAgent)
-		await(start(r.responses.Wait), lastAnswers)
+		if drained, err := readAhead(r.life, r.In, r.MaxMessage, r.fromAgent); err != nil {
+			r.fail(err)
+			<-r.life.Done()
+		} else if drained {
+			await(start(r.responses.Wait), lastAnswers)
+		}
 	})
 	const exited = "the MCP server has exited"
 	select {

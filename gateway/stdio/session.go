@@ -12,6 +12,7 @@ import (
 
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/gateway/guard"
+	"github.com/deputy-id/deputy/gateway/mcp"
 	"github.com/deputy-id/deputy/identity"
 )
 
@@ -92,7 +93,7 @@ func (s *session) install(token string, caller *guard.Caller) *guard.Refusal {
 	switch {
 	case old.ClientID != now.ClientID || old.Subject != now.Subject: // the server keeps state, such as tasks
 		return guard.Refuse(http.StatusForbidden, identity.CodeForbidden, "the new token is for another agent or user; restart this MCP server to use it")
-	case s.Mint != nil && (s.stopped.Load() || !slices.Equal(generations(old), generations(now))):
+	case s.Mint != nil && (s.stopped.Load() || !slices.Equal(mcp.Generations(old.Ancestry), mcp.Generations(now.Ancestry))):
 		return notRenewed()
 	case s.Mint != nil && now.IssuedAt < old.IssuedAt: // a renewal has overtaken this message
 		return nil
@@ -115,11 +116,6 @@ func (s *session) install(token string, caller *guard.Caller) *guard.Refusal {
 		s.scopesChanged <- struct{}{}
 	}
 	return nil
-}
-
-// generations returns the handles that a stop of the agent or user replaces. They reveal a stop that this process has missed.
-func generations(claims *client.Claims) []identity.Handle {
-	return slices.DeleteFunc(slices.Clone(claims.Ancestry), func(h identity.Handle) bool { return !strings.Contains(string(h), "#") })
 }
 
 func notRenewed() *guard.Refusal {

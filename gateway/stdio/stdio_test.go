@@ -166,9 +166,19 @@ func testStop(s *scene) {
 	s.start()
 	s.call(read(1), result(1, `"task":{"taskId":"t1","status":"working"}`))
 	pass(s.client, s.server, read(2))
+	received := make(chan string, 2)
+	go func() {
+		for range 2 {
+			text := <-s.server.lines
+			if m, _ := mcp.Parse([]byte(text)); m.IsRequest() {
+				s.server.send(`{"id":` + string(m.ID) + `,"result":{"status":"cancelled"}}`)
+			}
+			received <- text
+		}
+	}()
 	require.Equal(s, wire.CallCounts{Ended: 2, AskedToCancel: 2}, s.agent.Stop())
 	s.client.expect(`"id":2`, `"code":"stopped"`)
-	cancellations := testgateway.Receive(s.T, s.server.lines) + testgateway.Receive(s.T, s.server.lines)
+	cancellations := testgateway.Receive(s.T, received) + testgateway.Receive(s.T, received)
 	require.Contains(s, cancellations, `"notifications/cancelled","params":{"requestId":2`)
 	require.Contains(s, cancellations, `"tasks/cancel","params":{"taskId":"t1"}`)
 	s.refused(read(3), "revoked")

@@ -36,6 +36,7 @@ type Call struct {
 type Ending struct {
 	Interrupted   bool // it had reached the tool and was unfinished
 	AskedToCancel bool // the tool received a cancellation
+	Unknown       bool // with Interrupted: it may have finished unobserved before the stop
 }
 
 // Open registers a call with claims from Validate. Check must follow before anything reaches the tool, and Close in every case.

@@ -69,7 +69,11 @@ func (t *table) remove(c *Call, ending Ending) {
 	delete(t.stopping, c)
 	if ending.Interrupted && errors.Is(context.Cause(c.ctx), ErrStopped) {
 		total := t.totals.update(c.stoppedBy, time.Now())
-		total.Ended++
+		if ending.Unknown {
+			total.Unknown++
+		} else {
+			total.Ended++
+		}
 		if ending.AskedToCancel {
 			total.AskedToCancel++
 		}

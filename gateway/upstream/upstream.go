@@ -91,18 +91,7 @@ func (c *Call) connect(ctx context.Context) *guard.Refusal {
 		"the gateway cannot connect to the tool, and its log has the cause; the tool was not called, so retry shortly")
 }
 
-// Post sends a message of the gateway's own, such as a cancellation, and returns the status. ctx must have a deadline.
-func (u *Upstream) Post(ctx context.Context, header http.Header, body []byte) (status int, err error) {
-	err = u.Ask(ctx, header, body, func(response *http.Response) error {
-		// A server may take a closed connection for a cancellation of this message.
-		_, _ = io.CopyN(io.Discard, response.Body, bufferSize)
-		status = response.StatusCode
-		return nil
-	})
-	return status, err
-}
-
-// Ask is like Post, but passes the response to read.
+// Ask sends a message of the gateway's own, such as a cancellation, and passes the response to read. ctx must have a deadline.
 func (u *Upstream) Ask(ctx context.Context, header http.Header, body []byte, read func(*http.Response) error) error {
 	c := &Call{upstream: u}
 	if refusal := c.connect(ctx); refusal != nil {
