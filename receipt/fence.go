@@ -6,6 +6,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
+	"github.com/deputy-id/deputy/identity"
 )
 
 const (
@@ -21,6 +22,9 @@ type fence struct {
 	began    time.Duration
 	gateways map[string]*gateway
 	waiting  []*gateway
+	// successors holds the registration times of later processes. The fence does not wait for their counts, so it must name
+	// the processes that they replaced at those times.
+	successors map[identity.Instant]bool
 
 	// Until these times, any gateway may hold a lease from before the index.
 	unreported map[string]time.Duration // by member without a report
@@ -51,6 +55,7 @@ func (t *Tracker) newFence(view *fsm.View, index uint64) *fence {
 			f.unreported[m.ID] = now + longest
 		}
 	}
+	f.successors = map[identity.Instant]bool{}
 	for _, row := range view.Gateways("", fsm.MaxGateways) {
 		// Only a node's lease from before the retirement can cover a retired process, even at an unreachable member.
 		if !row.Retired.IsZero() && view.Time().Sub(row.Retired) > longest+clockSkew {
@@ -59,6 +64,8 @@ func (t *Tracker) newFence(view *fsm.View, index uint64) *fence {
 		if row.Index < index { // only a node that has applied the index knows a later process
 			g := &gateway{Gateway: row, state: wire.NodeWaiting}
 			f.gateways[row.Instance], f.waiting = g, append(f.waiting, g)
+		} else {
+			f.successors[row.Registered] = true
 		}
 	}
 	return f
@@ -122,11 +129,12 @@ func (f *fence) unknownUntil() time.Duration {
 	return until
 }
 
-// reported lists the gateways of the receipt. It omits retired ones that could accept no call when the fence began.
+// reported lists the gateways of the receipt. It omits retired ones that could accept no call when the fence began,
+// unless they were replaced after the stop.
 func (f *fence) reported() (list []*gateway) {
 	unknownUntil := f.unknownUntil()
 	for _, g := range f.gateways {
-		if g.Retired.IsZero() || hasCalls(g.counts) || !g.Left && max(g.until, unknownUntil) > f.began {
+		if g.Retired.IsZero() || hasCalls(g.counts) || !g.Left && (f.successors[g.Retired] || max(g.until, unknownUntil) > f.began) {
 			list = append(list, g)
 		}
 	}

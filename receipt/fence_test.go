@@ -146,6 +146,18 @@ func TestAnUnreachableNodeRevivesNoReplacedProcess(t *testing.T) {
 	})
 }
 
+func TestARestartBetweenTheCommitAndTheFenceHidesNoGateway(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		c.join("old", "n2")
+		c.pass(time.Minute)
+		index := c.commit(fsm.Tick{}).Index
+		c.join("new", "n2", "old")
+		r := c.node("n1").Collect(t.Context(), index, []identity.Handle{stopped}, nil)
+		require.NotNil(t, r)
+		require.Contains(t, r.Summary, "old did not acknowledge")
+	})
+}
+
 func TestALargeFleetGetsAShortReceipt(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *testCluster) {
 		for i := range 150 {
