@@ -20,7 +20,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/net/netutil"
 
-	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/gateway/guard"
 	"github.com/deputy-id/deputy/gateway/mcp"
 	"github.com/deputy-id/deputy/gateway/upstream"
@@ -48,7 +47,7 @@ type Gateway struct {
 	tls       tlsfiles.Watcher
 	public    net.Listener
 	ops       net.Listener
-	nodes     *nodeTransport
+	nodes     *nodes
 	guard     *guard.Guard
 	upstreams []*upstream.Upstream
 	router    router
@@ -106,13 +105,13 @@ func (g *Gateway) listen(opened *files) (err error) {
 
 func (g *Gateway) openGuard(opened *files) error {
 	c := &g.config
-	g.nodes = newNodeTransport(c.Cluster.Addresses, opened.cluster)
-	nodes, err := client.New(client.Options{Addresses: c.Cluster.Addresses, Token: opened.token, UserAgent: "deputy-gateway", Transport: g.nodes})
-	if err != nil {
+	var err error
+	if g.nodes, err = newNodes(c.Cluster.Addresses, opened.token, opened.cluster); err != nil {
 		return err
 	}
 	g.guard, err = guard.Open(guard.Options{
-		Client: nodes, Name: c.Name, Applications: c.Applications(), SpoolDir: c.Spool.Dir, SpoolBytes: c.Spool.MaxMiB << 20,
+		Client: g.nodes.client, TryDecide: g.nodes.tryDecide,
+		Name: c.Name, Applications: c.Applications(), SpoolDir: c.Spool.Dir, SpoolBytes: c.Spool.MaxMiB << 20,
 		Limits:     guard.Limits{Calls: c.Limits.OpenCalls, CallsPerCaller: c.Limits.OpenCallsPerCaller, BufferBytes: c.Limits.BufferMiB << 20},
 		LeaseGrace: c.Timeouts.LeaseGrace, Logger: g.logger, Registerer: g.registry,
 	})

@@ -1,56 +1,104 @@
 package gateway
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"net"
 	"net/http"
-	"strings"
+	"strconv"
+	"sync/atomic"
 	"time"
+
+	"github.com/valyala/fasthttp"
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/gateway/http1"
 )
 
-// nodeDial is short, so that a dead node leaves time for the next one.
-const nodeDial = 2 * time.Second
+const (
+	// nodeDial and firstAttempt are short, so that a dead node leaves time for the next one.
+	nodeDial     = time.Second
+	firstAttempt = time.Second
+	maxDecision  = 256 << 10
+)
 
-// nodeTransport carries the requests to nodes. Decisions take a faster path, because calls wait for them.
-type nodeTransport struct {
-	decisions map[string]*http1.Pool // by host
-	others    *http.Transport
+// nodes connects the gateway to the cluster.
+type nodes struct {
+	client        *client.Client
+	transport     *http.Transport
+	authorization string
+	deciders      []decider
+	preferred     atomic.Int64 // index into deciders
 }
 
-func newNodeTransport(addresses []string, config func() *tls.Config) *nodeTransport {
+type decider struct {
+	host, path string
+	pool       *http1.Pool
+}
+
+func newNodes(addresses []string, token string, config func() *tls.Config) (*nodes, error) {
 	dialer := &net.Dialer{Timeout: nodeDial}
-	t := &nodeTransport{
-		decisions: map[string]*http1.Pool{},
-		others:    &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: nodeDial, IdleConnTimeout: time.Minute},
+	n := &nodes{
+		authorization: "SSWS " + token,
+		transport:     &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: nodeDial, IdleConnTimeout: time.Minute},
 	}
 	if config != nil {
-		t.others.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		n.transport.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			return (&tls.Dialer{NetDialer: dialer, Config: config()}).DialContext(ctx, network, address)
 		}
 	}
 	for _, address := range addresses {
-		if u, err := client.ParseAddress(address); err == nil { // client.New reports the error
-			t.decisions[u.Host] = http1.NewPool(u, config, nodeDial)
+		u, err := client.ParseAddress(address)
+		if err != nil {
+			return nil, err
 		}
+		n.deciders = append(n.deciders, decider{u.Host, u.EscapedPath() + wire.CallDecisionsPath, http1.NewPool(u, config, nodeDial)})
 	}
-	return t
+	var err error
+	n.client, err = client.New(client.Options{Addresses: addresses, Token: token, UserAgent: "deputy-gateway", Transport: n.transport})
+	return n, err
 }
 
-func (t *nodeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if pool, ok := t.decisions[r.URL.Host]; ok && strings.HasSuffix(r.URL.Path, wire.CallDecisionsPath) {
-		return pool.RoundTrip(r)
+// tryDecide asks one node, and returns nil if that gives no decision. The general client then handles failover and errors.
+// It is too slow for every call: net/http needs more time for the request than the node needs for the decision.
+func (n *nodes) tryDecide(ctx context.Context, call *wire.GatewayCall) *wire.GatewayDecision {
+	i := n.preferred.Load()
+	node := &n.deciders[i]
+	request, response := fasthttp.AcquireRequest(), fasthttp.AcquireResponse()
+	defer fasthttp.ReleaseRequest(request)
+	defer fasthttp.ReleaseResponse(response)
+	h := &request.Header
+	h.SetMethod(http.MethodPost)
+	h.SetRequestURI(node.path)
+	h.SetHost(node.host)
+	h.SetContentType("application/json")
+	h.Set("Authorization", n.authorization)
+	h.Set(wire.HeaderIndex, strconv.FormatUint(n.client.Index(), 10))
+	encoder := json.NewEncoder(request.BodyWriter())
+	encoder.SetEscapeHTML(false) // as in the client, so that both send the same arguments
+	if encoder.Encode(call) != nil {
+		return nil
 	}
-	return t.others.RoundTrip(r)
+	err := node.pool.Exchange(ctx, firstAttempt, request.Write, func(r *bufio.Reader) (keepAlive bool, err error) {
+		err = response.ReadLimitBody(r, maxDecision)
+		return !response.ConnectionClose(), err
+	})
+	decision := new(wire.GatewayDecision)
+	if err == nil && response.StatusCode() == http.StatusOK && json.Unmarshal(response.Body(), decision) == nil {
+		return decision
+	}
+	if ctx.Err() == nil {
+		n.preferred.CompareAndSwap(i, (i+1)%int64(len(n.deciders)))
+	}
+	return nil
 }
 
-func (t *nodeTransport) close() {
-	t.others.CloseIdleConnections()
-	for _, pool := range t.decisions {
-		pool.Close()
+func (n *nodes) close() {
+	n.transport.CloseIdleConnections()
+	for _, node := range n.deciders {
+		node.pool.Close()
 	}
 }

@@ -130,9 +130,7 @@ func (r *Route) decide(c *Call, request *Request, decision *spool.Decision) *Ref
 	if r.guard.spool.Err() != nil { // before an approval is used up
 		return noRecord()
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), decisionTimeout)
-	defer cancel()
-	answer, err := r.guard.client.DecideCall(ctx, r.question(c, request))
+	answer, err := r.guard.ask(c.Context(), r.question(c, request))
 	if err != nil {
 		if c.Context().Err() == nil {
 			r.guard.logger.Warn("no node has decided a call", "call", c.ID, "route", r.label, "error", err)
@@ -147,6 +145,17 @@ func (r *Route) decide(c *Call, request *Request, decision *spool.Decision) *Ref
 		return r.invalidToken(answer.Code, answer.Message)
 	}
 	return &Refusal{Status: http.StatusForbidden, Code: answer.Code, Message: answer.Message, Decision: answer}
+}
+
+func (g *Guard) ask(ctx context.Context, question *wire.GatewayCall) (*wire.GatewayDecision, error) {
+	if g.try != nil {
+		if answer := g.try(ctx, question); answer != nil {
+			return answer, nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, decisionTimeout)
+	defer cancel()
+	return g.client.DecideCall(ctx, question)
 }
 
 func (r *Route) question(c *Call, request *Request) *wire.GatewayCall {

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/gateway/spool"
 	"github.com/deputy-id/deputy/gateway/uplink"
@@ -29,6 +30,8 @@ type Options struct {
 	Limits       Limits
 	Logger       *slog.Logger
 	Registerer   prometheus.Registerer
+	// TryDecide, if set, is a faster first attempt at Client.DecideCall. It returns nil if it gets no decision.
+	TryDecide func(context.Context, *wire.GatewayCall) *wire.GatewayDecision
 }
 
 // DefaultSpoolBytes holds the records of several million calls.
@@ -38,6 +41,7 @@ const DefaultSpoolBytes = 1 << 30
 type Guard struct {
 	name    string
 	client  *client.Client
+	try     func(context.Context, *wire.GatewayCall) *wire.GatewayDecision
 	uplink  *uplink.Uplink
 	spool   *spool.Spool
 	load    *load
@@ -47,7 +51,7 @@ type Guard struct {
 
 // Open locks and reads the spool. It fails with spool.ErrInUse if another process has it.
 func Open(o Options) (*Guard, error) {
-	g := &Guard{name: o.Name, client: o.Client, load: newLoad(o.Limits), logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}
+	g := &Guard{name: o.Name, client: o.Client, try: o.TryDecide, load: newLoad(o.Limits), logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}
 	var err error
 	if g.metrics, err = newMetrics(o.Registerer, g); err != nil {
 		return nil, err

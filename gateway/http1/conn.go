@@ -40,7 +40,7 @@ type Conn struct {
 
 // newConn speaks over stream, which is tcp or a TLS connection on it.
 func newConn(tcp *net.TCPConn, stream net.Conn) *Conn {
-	c := &Conn{tcp: tcp, limit: io.LimitedReader{R: stream}, writer: bufio.NewWriter(stream)}
+	c := &Conn{tcp: tcp, limit: io.LimitedReader{R: stream, N: math.MaxInt64}, writer: bufio.NewWriter(stream)}
 	c.raw, _ = tcp.SyscallConn() // fails only for a nil connection
 	c.reader = bufio.NewReader(&c.limit)
 	return c

@@ -1,13 +1,11 @@
 package http1
 
 import (
-	"bytes"
+	"bufio"
 	"cmp"
 	"context"
 	"crypto/tls"
-	"io"
 	"net"
-	"net/http"
 	"net/url"
 	"slices"
 	"sync"
@@ -15,8 +13,7 @@ import (
 )
 
 const (
-	maxShortResponse = 256 << 10
-	maxIdleConns     = 512
+	maxIdleConns = 512
 	// maxIdleTime is below the keep-alive time of common servers: 2 s for gunicorn, 5 s for Node.js and uvicorn. A request that
 	// crosses the server's close would fail, and the gateway may not repeat it.
 	maxIdleTime = 1500 * time.Millisecond
@@ -141,23 +138,18 @@ func (p *Pool) Close() {
 	p.closeOld()
 }
 
-// RoundTrip sends a request and reads a short response completely. The request's context must have a deadline.
-func (p *Pool) RoundTrip(request *http.Request) (*http.Response, error) {
-	ctx := request.Context()
+// Exchange lets the caller write one request and read its whole response. Do not mix it with Get, because its deadline stays set.
+func (p *Pool) Exchange(ctx context.Context, timeout time.Duration, write func(*bufio.Writer) error, read func(*bufio.Reader) (keepAlive bool, err error)) error {
 	c, err := p.Get(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	disarm := context.AfterFunc(ctx, c.Abort)
-	var body []byte
-	response, err := c.RoundTrip(request)
-	if err == nil {
-		body, err = io.ReadAll(http.MaxBytesReader(nil, response.Body, maxShortResponse))
+	keepAlive := false
+	if err = cmp.Or(c.tcp.SetDeadline(time.Now().Add(timeout)), write(c.writer), c.writer.Flush()); err == nil {
+		c.sent.Store(true)
+		keepAlive, err = read(c.reader)
 	}
-	p.Finish(c, disarm() && err == nil && !response.Close)
-	if err != nil {
-		return nil, cmp.Or(ctx.Err(), err)
-	}
-	response.Body = io.NopCloser(bytes.NewReader(body))
-	return response, nil
+	p.Finish(c, disarm() && err == nil && keepAlive)
+	return err
 }

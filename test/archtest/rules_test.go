@@ -324,7 +324,7 @@ type restricted struct {
 var restrictions = []restricted{
 	{
 		path:      "github.com/valyala/fasthttp",
-		users:     []string{"api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "bench"},
+		users:     []string{"api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "bench", "gateway"},
 		alsoTests: true,
 		reason:    "its request buffers die with the handler; whoever sees one must know that rule (bench needs it for the ceiling it compares with)",
 	},
