@@ -21,6 +21,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/deputy-id/deputy/gateway/guard"
+	"github.com/deputy-id/deputy/gateway/http1"
 	"github.com/deputy-id/deputy/gateway/mcp"
 	"github.com/deputy-id/deputy/gateway/upstream"
 	"github.com/deputy-id/deputy/identity"
@@ -91,7 +92,7 @@ func (g *Gateway) listen(opened *files) (err error) {
 	if g.ops, err = net.Listen("tcp", c.Ops.Listen); err != nil {
 		return fmt.Errorf("%w; set ops.listen to a free address", err)
 	}
-	g.public = netutil.LimitListener(g.public, int(c.Limits.Connections))
+	g.public = netutil.LimitListener(http1.Listener{Listener: g.public}, int(c.Limits.Connections))
 	scheme := "http://"
 	if opened.certificate != nil {
 		g.public, scheme = opened.certificate.Listener(g.public), "https://"

@@ -59,13 +59,9 @@ func (c *Conn) Abort() {
 func (c *Conn) Stale() bool { return time.Since(c.idle) >= maxIdleTime }
 
 // usable reports whether the server has neither closed an idle connection nor sent extra bytes, which the next agent would receive.
-func (c *Conn) usable() (quiet bool) {
-	err := c.raw.Control(func(fd uintptr) {
-		var one [1]byte
-		_, err := syscall.Read(int(fd), one[:])
-		quiet = err == syscall.EAGAIN
-	})
-	return err == nil && quiet && c.reader.Buffered() == 0
+func (c *Conn) usable() (ok bool) {
+	err := c.raw.Control(func(fd uintptr) { ok = quiet(fd) })
+	return err == nil && ok && c.reader.Buffered() == 0
 }
 
 // RoundTrip sends a request once. Do not close the response's body, because that would read it to its end.

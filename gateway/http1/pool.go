@@ -68,13 +68,14 @@ func (p *Pool) dial(ctx context.Context) (*Conn, error) {
 		return nil, err
 	}
 	tcp := stream.(*net.TCPConn)
+	stream = Socket(tcp)
 	if p.url.Scheme == "https" {
 		config := &tls.Config{MinVersion: tls.VersionTLS12}
 		if p.tls != nil {
 			config = p.tls().Clone()
 		}
 		config.ServerName = p.url.Hostname()
-		secure := tls.Client(tcp, config)
+		secure := tls.Client(stream, config)
 		if err := secure.HandshakeContext(ctx); err != nil {
 			_ = tcp.Close()
 			return nil, err

@@ -439,7 +439,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "unsafe",
-		users:     []string{"tokens", "api", "revocation", "client"},
+		users:     []string{"tokens", "api", "revocation", "client", "gateway/http1"},
 		alsoTests: true,
 		reason:    "only where a measured hot path asks for it, or a system call that the standard library has no function for, in one place that states the lifetime rule",
 	},
