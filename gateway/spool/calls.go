@@ -113,7 +113,7 @@ func (s *Spool) add(kind callrecord.Type, d *Decision) (Ticket, error) {
 
 // Finish records an outcome. It ignores the zero Ticket and a second outcome.
 //
-// While other calls are open, the outcome shares the next write, which halves the system calls of a busy gateway.
+// A success shares the next write, which halves the system calls of a busy gateway.
 // That write follows within 100 ms. A crash before it makes the outcome unknown.
 func (s *Spool) Finish(t Ticket, o Outcome) {
 	at := s.orNow(o.Time)
@@ -128,7 +128,7 @@ func (s *Spool) Finish(t Ticket, o Outcome) {
 	c.Status, c.AskedToCancel = uint64(max(o.Status, 0)), o.AskedToCancel
 	s.queue = append(s.queue, c)
 	// A receipt may count a failed call as ended, so a crash must not turn it into an orphan.
-	if s.failed == nil && (o.Reason != "" || len(s.held) == 0) {
+	if s.failed == nil && o.Reason != "" {
 		_ = s.flush() // Err reports a failure, and the outcome stays queued
 	}
 }
