@@ -72,7 +72,7 @@ func (t argumentTypes) infer(n ast.IsNode, want, fallback identity.ArgumentType)
 	var operands identity.ArgumentType
 	switch n := n.(type) {
 	case ast.NodeTypeHas:
-		if name, ok := argumentName(ast.NodeTypeAccess{StrOpNode: n.StrOpNode}); ok {
+		if name, ok := argumentName(ast.NodeTypeAccess(n)); ok {
 			if _, seen := t[name]; !seen && name != "" {
 				t[name] = ""
 			}
@@ -157,7 +157,7 @@ func (t argumentTypes) flatten(n ast.IsNode) ast.IsNode {
 		return ast.NodeTypeAccess{StrOpNode: inContext(name)}
 	}
 	if has, ok := n.(ast.NodeTypeHas); ok {
-		switch name, ok := argumentName(ast.NodeTypeAccess{StrOpNode: has.StrOpNode}); {
+		switch name, ok := argumentName(ast.NodeTypeAccess(has)); {
 		case ok && name == "":
 			return ast.NodeValue{Value: types.True}
 		case ok:
