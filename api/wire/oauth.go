@@ -23,6 +23,8 @@ type TokenRequest struct {
 
 	Assertion string `json:"assertion,omitempty" doc:"for urn:ietf:params:oauth:grant-type:jwt-bearer: an identity assertion grant (ID-JAG) of a trusted issuer"`
 
+	DeviceCode string `json:"device_code,omitempty" doc:"for urn:ietf:params:oauth:grant-type:device_code: the code from POST /oauth2/device_authorization"`
+
 	SubjectToken       string `json:"subject_token,omitempty" doc:"for an exchange: a user's ID token of a trusted issuer, a delegation's id, or the token of a parent session"`
 	SubjectTokenType   string `json:"subject_token_type,omitempty" doc:"urn:ietf:params:oauth:token-type: id_token, access_token or jwt; urn:deputy:params:oauth:token-type:delegation"`
 	ActorToken         string `json:"actor_token,omitempty" doc:"one of the client's own tokens; the client is the actor even without it"`
@@ -146,6 +148,8 @@ type Metadata struct {
 	GlobalRevocationEndpoint string `json:"global_token_revocation_endpoint"`
 
 	GrantProfiles []string `json:"authorization_grant_profiles_supported" doc:"profiles that the jwt-bearer grant accepts: ID-JAG"`
+
+	DeviceEndpoint string `json:"device_authorization_endpoint,omitempty" doc:"RFC 8628 section 4; only for the client deputy-cli"`
 
 	DPoPAlgorithms []string `json:"dpop_signing_alg_values_supported" doc:"RFC 9449 section 5.1"`
 
