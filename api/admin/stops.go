@@ -114,6 +114,9 @@ func readKill(c *api.Call) (request wire.KillRequest, dryRun bool, err error) {
 	if err := c.OptionalBody(&request); err != nil {
 		return request, false, err
 	}
+	if request.Principal != "" {
+		return request, false, api.InvalidField("/principal", "is not supported")
+	}
 	c.Audit.SetReason(request.Reason)
 	if err := c.WaitFor(request.Wait); err != nil {
 		return request, false, err

@@ -55,6 +55,7 @@ type KillRequest struct {
 	Reason     string `json:"reason,omitempty" doc:"stored with the revocation, shown to auditors"`
 	KeepActive bool   `json:"keep_active,omitempty" doc:"true: end running sessions, but allow new ones"`
 	Wait       string `json:"wait,omitempty" zero:"invalid" doc:"committed or fenced; same as the query parameter"`
+	Principal  string `json:"principal,omitempty" zero:"invalid" since:"2" doc:"for an agent: stop it only for this user; with keep_active, the user may consent again"`
 }
 
 // Kill is the answer of the kill switch, of an agent or a principal.
@@ -69,6 +70,9 @@ type Kill struct {
 	Known             bool              `json:"known"`
 	Index             uint64            `json:"index,omitempty" doc:"log index of the kill; absent with dry_run, and while it is not committed"`
 	DryRun            bool              `json:"dry_run,omitempty" doc:"nothing was changed"`
+	Principal         string            `json:"principal,omitempty" doc:"the agent was stopped only for this user"`
+	Blocked           bool              `json:"blocked,omitempty" doc:"true: this stop refuses new delegations from the user to the agent until the pair is activated"`
+	Similar           []string          `json:"similar,omitempty" doc:"up to 20 principals whose address differs only by a +tag; they are not stopped"`
 	Stop
 }
 

@@ -27,6 +27,7 @@ type ConsentWithdrawal struct {
 	PrincipalID string          `json:"principal_id"`
 	AgentID     string          `json:"agent_id,omitempty" doc:"absent: every agent"`
 	Handle      identity.Handle `json:"handle" doc:"for a replay after a restore; also the cursor of the list"`
+	Blocked     bool            `json:"blocked,omitempty" doc:"true: this entry is an operator's block, which a new consent does not lift"`
 }
 
 // Delegation is a slice of a principal's authority, lent to an agent.

@@ -15,13 +15,15 @@ type Receipt struct {
 	Waiting      int             `json:"waiting" doc:"number of gateways in state waiting"`
 	Gateways     []FencedGateway `json:"gateways" doc:"at most 100, in this order: waiting, with calls, lease expired (latest first), others"`
 	Summary      string          `json:"summary" doc:"the receipt in words"`
+	Partial      bool            `json:"partial,omitempty" doc:"true: the numbers of calls are lower bounds"`
 }
 
 // FencedGateway is one gateway's part in a receipt.
 type FencedGateway struct {
-	Name     string  `json:"name"`
-	Instance string  `json:"instance"`
-	State    string  `json:"state" doc:"fenced, lease-expired or waiting; only a fenced gateway has counts"`
-	After    float64 `json:"after_ms" doc:"milliseconds from the commit"`
+	Name     string           `json:"name"`
+	Instance string           `json:"instance"`
+	State    string           `json:"state" doc:"fenced, lease-expired or waiting; only a fenced gateway has counts"`
+	After    float64          `json:"after_ms" doc:"milliseconds from the commit"`
+	Latest   identity.Instant `json:"latest,omitempty" doc:"while waiting, in GET /api/v1/fences: when the wait ends at the latest"`
 	CallCounts
 }

@@ -30,9 +30,10 @@ const (
 
 // FencedNode is one node's part in a fence.
 type FencedNode struct {
-	ID    string  `json:"id"`
-	State string  `json:"state" doc:"fenced, lease-expired or waiting"`
-	After float64 `json:"after_ms" doc:"milliseconds from the commit; for a waiting node: the time so far"`
+	ID     string           `json:"id"`
+	State  string           `json:"state" doc:"fenced, lease-expired or waiting"`
+	After  float64          `json:"after_ms" doc:"milliseconds from the commit; for a waiting node: the time so far"`
+	Latest identity.Instant `json:"latest,omitempty" doc:"while waiting, in GET /api/v1/fences: when the wait ends at the latest"`
 }
 
 // Denied says how far a deny has come that did not wait for the commit.
