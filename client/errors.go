@@ -26,6 +26,8 @@ type Error struct {
 	RequestID  string        // what to look for in the node's log
 	RetryAfter time.Duration // 0: the node sent none
 	Address    string        // the node that answered
+
+	ApprovalURL string // the page of Approval
 }
 
 func (e *Error) Error() string {
@@ -110,7 +112,7 @@ func refusal(address string, response *http.Response, body []byte) *Error {
 	if json.Unmarshal(body, &problem) != nil || json.Unmarshal(body, &oauth) != nil {
 		return e
 	}
-	e.Code = problem.Code()
+	e.Code, e.ApprovalURL = problem.Code(), problem.ApprovalURL
 	e.Detail, e.Hint, e.Fields, e.Policy, e.Approval = problem.Detail, problem.Hint, problem.Errors, problem.PolicyID, problem.ApprovalID
 	if oauth.Error != "" {
 		e.OAuth, e.Detail = oauth.Error, oauth.Description

@@ -32,11 +32,16 @@ const (
 // Bounds of approvals.
 const (
 	MaxApprovals        = 10_000 // that the state keeps, whatever became of them
-	MaxPendingApprovals = 100    // of one agent: no approver could read more
+	MaxPendingApprovals = 100    // of one agent and user: no approver could read more
 	MaxApprovalAskers   = 8      // callers that wait for the same one
 	// MaxApprovalShare is how many of an agent's pending ones a caller other than the agent itself may have asked for, so
 	// that none of them takes all the room that the agent and the others need.
 	MaxApprovalShare = MaxPendingApprovals / 4
+
+	// MaxAgentApprovals bounds the pending approvals of one agent over all its users, which leaves space for other agents.
+	MaxAgentApprovals = MaxApprovals / 5
+	// MaxApprovalHandles exceeds the ancestry of any token.
+	MaxApprovalHandles = 64
 
 	MaxArgumentsLength = 4096 // bytes: no approver reads more
 
@@ -83,16 +88,27 @@ type Approval struct {
 	UsedFor   string   `codec:"uf,omitempty"` // the session or request that it went to
 	Used      Instant  `codec:"ud,omitempty"`
 	Revision  uint64   `codec:"r"` // log index of the last change
+
+	// Since format 2.
+	Gateway         bool     `codec:"gw,omitempty"` // a gateway has asked, and Arguments is the whole call in canonical form
+	RefreshChain    string   `codec:"rc,omitempty"` // crd_…; it replaces Session in the binding
+	Handles         []Handle `codec:"h,omitempty"`  // the revocation of any of them voids the approval
+	Stopped         string   `codec:"so,omitempty"` // why it was voided; Expires is the time of that
+	UserMayApprove  bool     `codec:"um,omitempty"`
+	DecidedByUser   bool     `codec:"du,omitempty"` // the approver is the user behind the agent
+	AskedByPeople   []string `codec:"pb,omitempty"` // the people behind AskedBy, where known
+	DecidedByPerson string   `codec:"pd,omitempty"`
+	UsedByPerson    string   `codec:"pu,omitempty"`
 }
 
 // Covers reports whether the approval says yes to what the binding stands for, at now.
 func (a *Approval) Covers(agent, binding string, now Instant) bool {
-	return a.Status == ApprovalApproved && now < a.Expires && a.Agent == agent && a.Binding == binding
+	return a.Status == ApprovalApproved && a.Open(now) && a.Agent == agent && a.Binding == binding
 }
 
 // Open reports whether something may still come of it at now: a decision, or a use.
 func (a *Approval) Open(now Instant) bool {
-	return now < a.Expires && (a.Status == ApprovalPending || a.Status == ApprovalApproved)
+	return now < a.Expires && a.Stopped == "" && (a.Status == ApprovalPending || a.Status == ApprovalApproved)
 }
 
 // WasAskedBy reports whether the caller is one of those that have asked for it.
@@ -114,7 +130,7 @@ func (a *Approval) Validate() error {
 		if a.Seconds < 0 {
 			v.add("/max_duration_seconds", "is %d; it must not be negative", a.Seconds)
 		}
-		if a.Tool != "" || a.Application != "" || a.ArgumentsHash != "" || a.Arguments != "" || a.Session != "" {
+		if a.Tool != "" || a.Application != "" || a.ArgumentsHash != "" || a.Arguments != "" || a.Session != "" || a.RefreshChain != "" {
 			v.add("/tool", "is of a tool call, and kind is %s", ApprovalSession)
 		}
 	case ApprovalTool:
@@ -136,6 +152,21 @@ func (a *Approval) Validate() error {
 		}
 	default:
 		v.add("/kind", "is %.64q; it must be %s or %s", string(a.Kind), ApprovalSession, ApprovalTool)
+	}
+	if a.RefreshChain != "" {
+		v.id("/refresh_chain", PrefixCredential, a.RefreshChain)
+	}
+	if a.Gateway && a.Arguments == "" {
+		v.add("/arguments", "is missing; the approver must see a gateway's whole call")
+	}
+	if len(a.Handles) > MaxApprovalHandles {
+		v.add("/handles", "has %d entries; at most %d are allowed", len(a.Handles), MaxApprovalHandles)
+	}
+	for _, h := range a.Handles {
+		if _, err := ParseHandle(string(h)); err != nil {
+			v.add("/handles", "%v", err)
+			break
+		}
 	}
 	// A mint takes a reason of as many bytes.
 	if len(a.Reason) > MaxReasonLength {

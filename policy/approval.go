@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -65,15 +66,18 @@ func SessionBinding(r *Request) string {
 	return b.sum()
 }
 
-// ToolBinding stands for exactly one tool call: the same tool and arguments, under the same session. The session's
-// principal is a part of it, as the approver is shown one: a yes to a call for another user is none.
+// ToolBinding stands for exactly one tool call: the same tool and arguments, under the same refresh chain or else session.
+// The session's principal is a part of it, as the approver is shown one: a yes to a call for another user is none.
 func ToolBinding(r *ToolRequest) string {
 	b := newBinding("tool")
-	b.add(r.Session.ID)
+	b.add(cmp.Or(r.RefreshChain, r.Session.ID))
 	b.add(r.Session.Principal)
 	b.add(r.Tool.Application)
 	b.add(r.Tool.Name)
-	b.add(r.ArgumentsHash)
+	b.add(cmp.Or(r.CallHash, r.ArgumentsHash))
+	if r.CallHash != "" {
+		b.add("gateway") // an approval that showed only the hash must not match
+	}
 	return b.sum()
 }
 

@@ -36,6 +36,7 @@ func (a Action) String() string {
 type Facts struct {
 	Action       Action
 	Approved     bool // a human approved exactly this request
+	SelfApproved bool // that human is the user behind the agent
 	Now          identity.Instant
 	Agent        *identity.Agent
 	User         *identity.Principal     // nil for an autonomous run
@@ -60,6 +61,7 @@ type Verdict struct {
 	Application       *identity.Application // nil if the policy forbids for all applications
 	Description, Hint string                // from the policy's author
 	NeedsApproval     bool                  // a human's approval would lift the refusal
+	UserMayApprove    bool                  // the approval may come from the user behind the agent
 	Failure           string                // why the policy could not be evaluated; it then forbids
 }
 
@@ -98,4 +100,6 @@ type Diagnostics struct {
 	Monitored  []string // policies that would forbid if they were enforced
 	Approved   []string // policies that would forbid without the human's approval
 	Delegation string   // that it rests on; "" for an autonomous run, and where no delegation was found to be good
+
+	UserMayApprove bool // an approval is required, and every policy that requires it accepts the user's own
 }

@@ -163,7 +163,8 @@ func (r *Request) facts(g *Grant, passed bool) Facts {
 		Action: CreateSession, Now: r.Now, Agent: r.Agent, User: r.Principal,
 		Scopes: cmp.Or(s.Scopes, r.Requested, r.Agent.DefaultScopes), Depth: 1,
 		Reason: r.TriggerReason, SourceIP: r.SourceIP.Unmap(), Seconds: r.Agent.MaxSessionSeconds,
-		Approved: r.Approval != nil && r.Approval.Covers(r.Agent.Name, SessionBinding(r), r.Now),
+		Approved:     r.Approval != nil && r.Approval.Covers(r.Agent.Name, SessionBinding(r), r.Now),
+		SelfApproved: r.Approval != nil && r.Approval.DecidedByUser,
 	}
 	if r.Parent != nil {
 		f.Depth += int64(len(r.Parent.Chain))

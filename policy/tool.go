@@ -37,6 +37,9 @@ type ToolRequest struct {
 
 	Policies Policies
 	Approval *identity.Approval
+	// RefreshChain and CallHash affect only ToolBinding.
+	RefreshChain string // that the session's token came from
+	CallHash     string // of a gateway's whole call in canonical form
 }
 
 // DecideTool allows a tool call, or returns an *identity.Error as Decide does. It returns diagnostics in both cases.
@@ -128,7 +131,8 @@ func (r *ToolRequest) facts(d *Decision) Facts {
 		Action: CallTool, Now: r.Now, Agent: r.Agent, User: r.Principal, Tool: &r.Tool, ArgumentsHash: r.ArgumentsHash,
 		Scopes: s.Scopes, Depth: int64(len(s.Chain)), Arguments: r.Arguments.Values,
 		Reason: s.TriggerReason, SourceIP: r.SourceIP.Unmap(), Seconds: max(0, int64(s.Expires-r.Now)/1000),
-		Approved: r.Approval != nil && r.Approval.Covers(r.Agent.Name, ToolBinding(r), r.Now),
+		Approved:     r.Approval != nil && r.Approval.Covers(r.Agent.Name, ToolBinding(r), r.Now),
+		SelfApproved: r.Approval != nil && r.Approval.DecidedByUser,
 	}
 	if len(s.Chain) > 1 {
 		f.ParentAgent = s.Chain[len(s.Chain)-2].Agent

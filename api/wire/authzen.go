@@ -100,6 +100,7 @@ type AccessTask struct {
 	ID             string                  `json:"id" doc:"the approval's id; send it as context.approval.id once it is approved"`
 	Status         identity.ApprovalStatus `json:"status" doc:"pending, or approved if an approval exists but the request did not name it"`
 	StatusEndpoint string                  `json:"status_endpoint" doc:"URL of the approval; ?wait_seconds= waits for the decision"`
+	URL            string                  `json:"url,omitempty" doc:"the page on which a person decides"`
 	ExpiresAt      identity.Instant        `json:"expires_at"`
 }
 

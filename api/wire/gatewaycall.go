@@ -36,6 +36,11 @@ type CallContent struct {
 	Parameters []CallParameter `json:"parameters,omitempty" doc:"of an HTTP call: the values in its path, query and form"`
 	OpaqueHash string          `json:"opaque_hash,omitempty" doc:"SHA-256 in hexadecimal of content that fits neither arguments nor parameters"`
 	Upload     bool            `json:"upload,omitempty" doc:"true: the hashed content is an HTTP body whose media type has no named fields"`
+
+	// Only approvals cover the following fields.
+	Body   string          `json:"body,omitempty" doc:"the hashed content, if it is a short text"`
+	Extra  json.RawMessage `json:"extra,omitempty" doc:"an object: the headers of an HTTP call, or the further parameters of an MCP call"`
+	Hidden string          `json:"hidden,omitempty" doc:"name and size of content that an approver could not read; such a call cannot be approved"`
 }
 
 // CallParameter is an argument that arrived as text.
@@ -47,11 +52,12 @@ type CallParameter struct {
 
 // GatewayDecision is a recorded decision on a call.
 type GatewayDecision struct {
-	Allowed  bool          `json:"allowed"`
-	Code     identity.Code `json:"code,omitempty" doc:"the rule that refuses; for an allowed call in report-only mode, the rule that would refuse"`
-	Message  string        `json:"message,omitempty" doc:"the reason, for the agent"`
-	Stopped  bool          `json:"stopped,omitempty" doc:"true: the token is invalid, expired or revoked"`
-	PolicyID string        `json:"policy_id,omitempty"`
-	Approval string        `json:"approval,omitempty" doc:"the approval that the call waits for, or has used"`
-	Record   *AuditReceipt `json:"record,omitempty" doc:"the decision's record"`
+	Allowed     bool          `json:"allowed"`
+	Code        identity.Code `json:"code,omitempty" doc:"the rule that refuses; for an allowed call in report-only mode, the rule that would refuse"`
+	Message     string        `json:"message,omitempty" doc:"the reason, for the agent"`
+	Stopped     bool          `json:"stopped,omitempty" doc:"true: the token is invalid, expired or revoked"`
+	PolicyID    string        `json:"policy_id,omitempty"`
+	Approval    string        `json:"approval,omitempty" doc:"the approval that the call waits for, or has used"`
+	ApprovalURL string        `json:"approval_url,omitempty" doc:"the page of that approval"`
+	Record      *AuditReceipt `json:"record,omitempty" doc:"the decision's record"`
 }

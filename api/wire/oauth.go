@@ -5,6 +5,7 @@ type OAuthError struct {
 	Error       string `json:"error"`
 	Description string `json:"error_description,omitempty"`
 	ApprovalID  string `json:"approval_id,omitempty" doc:"id of the pending or denied approval"`
+	ApprovalURL string `json:"approval_url,omitempty" doc:"the page of that approval"`
 }
 
 // TokenRequest is the form of POST /oauth2/token. The caller authenticates with client_secret_basic, with the fields

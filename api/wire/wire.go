@@ -72,7 +72,8 @@ type Problem struct {
 	Errors   []identity.FieldError `json:"errors,omitempty" doc:"errors of individual fields"`
 	PolicyID string                `json:"policy_id,omitempty" doc:"the policy that refused, or agrees with the refusal"`
 
-	ApprovalID string `json:"approval_id,omitempty" doc:"id of the pending or denied approval"`
+	ApprovalID  string `json:"approval_id,omitempty" doc:"id of the pending or denied approval"`
+	ApprovalURL string `json:"approval_url,omitempty" doc:"the page of that approval"`
 }
 
 // Code returns the error code at the end of the problem's type, or "" for a foreign problem.

@@ -19,9 +19,10 @@ const maxStatements = 16
 
 // annotations are what Deputy makes of Cedar's annotations; others are left to the author.
 const (
-	noteDescription types.AnnotationKey = "description" // why, for the refused caller
-	noteHint        types.AnnotationKey = "hint"        // what to do about it, likewise
-	noteApproval    types.AnnotationKey = "approval"    // "required": a human's approval lifts the refusal
+	noteDescription types.AnnotationKey = "description"   // why, for the refused caller
+	noteHint        types.AnnotationKey = "hint"          // what to do about it, likewise
+	noteApproval    types.AnnotationKey = "approval"      // "required": a human's approval lifts the refusal
+	noteSelf        types.AnnotationKey = "self_approval" // "allowed": that human may be the user behind the agent
 
 	approvalRequired = "required"
 )
@@ -34,6 +35,7 @@ type statement struct {
 	arguments         argumentTypes
 	reach             reach
 	approval          bool
+	selfApproval      bool
 	description, hint string
 }
 
@@ -78,6 +80,11 @@ func parse(p *identity.Policy) (statements []*statement, err error) {
 		notes, at := one.Annotations(), one.Position()
 		s.description, s.hint = string(notes[noteDescription]), string(notes[noteHint])
 		_, s.approval = notes[noteApproval]
+		if self, ok := notes[noteSelf]; ok {
+			if s.selfApproval = s.approval && self == "allowed"; !s.selfApproval {
+				faults = append(faults, fmt.Sprintf(`statement at line %d, column %d: @self_approval must be "allowed", and needs @approval("required")`, at.Line, at.Column))
+			}
+		}
 		s.flattenArguments()
 		for _, fault := range s.check(string(notes[noteApproval])) {
 			faults = append(faults, fmt.Sprintf("statement at line %d, column %d: %s", at.Line, at.Column, fault))

@@ -131,6 +131,9 @@ func (s *Set) Evaluate(given policy.Facts, d *policy.Diagnostics, x *policy.Expl
 			result.pass(r, policy.OutcomeNotReached)
 			continue
 		}
+		if given.Approved && given.SelfApproved {
+			f.approved(r.selfApproval)
+		}
 		switch forbids, application, err := r.ask(f, applications); {
 		case forbids:
 			v, outcome := r.verdict(f, application, err)
@@ -142,6 +145,7 @@ func (s *Set) Evaluate(given policy.Facts, d *policy.Diagnostics, x *policy.Expl
 			result.pass(r, policy.OutcomePasses)
 		}
 	}
+	d.UserMayApprove = result.verdict.UserMayApprove
 	if result.verdict.Application == &f.issuer {
 		result.verdict.Application = nil // it has no name, and the next request reuses its memory
 	}

@@ -28,6 +28,7 @@ func (t *tally) forbid(v *policy.Verdict, outcome policy.Outcome) {
 	if t.verdict.Policy == nil || t.verdict.NeedsApproval && !v.NeedsApproval {
 		t.verdict = *v
 	}
+	t.verdict.UserMayApprove = t.verdict.UserMayApprove && v.UserMayApprove
 }
 
 // verdict describes a rule that forbids, or whose evaluation failed with err.
@@ -38,7 +39,7 @@ func (r *rule) verdict(f *facts, application *identity.Application, err error) (
 	case err != nil:
 		v.Failure, outcome = reason(err), policy.OutcomeError
 	case r.approval && !f.Approved:
-		v.NeedsApproval, outcome = true, policy.OutcomeRequiresApproval
+		v.NeedsApproval, v.UserMayApprove, outcome = true, r.selfApproval, policy.OutcomeRequiresApproval
 	}
 	if r.policy.Mode == identity.PolicyMonitor {
 		outcome = policy.OutcomeWouldForbid
