@@ -251,6 +251,7 @@ func (c *Client) sign(request *http.Request, who *Credentials) {
 	}
 	switch {
 	case who != nil && who.Key != nil: // in the form
+	case who != nil && who.Secret == "": // a public client, whose id is in the form
 	case who != nil:
 		request.SetBasicAuth(url.QueryEscape(who.ID), url.QueryEscape(who.Secret))
 	case c.token != "":

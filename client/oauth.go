@@ -96,6 +96,9 @@ func (c *Client) RevokeToken(ctx context.Context, holder Credentials, token stri
 	r := &Request{Method: http.MethodPost, Path: "/oauth2/revoke", Form: url.Values{"token": {token}}, Repeatable: true}
 	if holder != (Credentials{}) {
 		r.Credentials = &holder
+		if holder.Secret == "" && holder.Key == nil {
+			r.Form.Set("client_id", holder.ID)
+		}
 	}
 	_, err := c.Do(ctx, r, new(struct{}))
 	return err

@@ -79,7 +79,7 @@ func hashAgent(n named[*agentRow]) uint64 {
 	}
 	return hashFields(a.born, hashText(a.Name), hashText(a.Type), hashText(a.Status), a.Generation, uint64(a.MaxSessionSeconds),
 		hashText(a.DefaultScopes), hashTexts(a.Applications), credentials, hashText(a.Description), hashText(a.OwnerGroup),
-		hashTexts(a.Groups), labels, uint64(a.Created), uint64(a.Updated), a.Revision)
+		hashTexts(a.Groups), labels, uint64(a.Created), uint64(a.Updated), a.Revision, hashRow(a.Client))
 }
 
 // hashRow hashes any other row, given as a pointer.

@@ -138,7 +138,7 @@ const (
 // Beginnings of secrets.
 var (
 	// Those of this project: of clients, API tokens and join tokens.
-	secretPrefixes = [...]string{"dps_", "dpt_", "dpj_"}
+	secretPrefixes = [...]string{"dps_", "dpr_", "dpt_", "dpj_"}
 	// What base64 makes of ':' and such a prefix, as in Basic credentials, at each place within its groups of three bytes.
 	encodedPrefixes = [...]string{"OmRwc1", "pkcHNf", "6ZHBzX", "OmRwdF", "pkcHRf", "6ZHB0X", "OmRwal", "pkcGpf", "6ZHBqX"}
 )

@@ -34,6 +34,8 @@ type Agent struct {
 	Created     Instant           `codec:"ct"`
 	Updated     Instant           `codec:"ut"`
 	Revision    uint64            `codec:"r"` // log index of the last change
+
+	Client *OAuthClient `codec:"oc,omitempty"` // nil: it can't ask for consent in a browser
 }
 
 // Handle is the agent's handle at its current generation.
@@ -61,6 +63,7 @@ func (a *Agent) Validate() error {
 	v.names("/applications", a.Applications, MaxApplications)
 	v.groups("/groups", a.Groups)
 	v.labels("/labels", a.Labels)
+	v.oauthClient(a.Client)
 	return v.err("the agent is not valid")
 }
 
@@ -119,6 +122,8 @@ type Application struct {
 	Addresses []string `codec:"ad,omitempty"`
 	// Arguments are the arguments of its tools that policies may read.
 	Arguments []Argument `codec:"ar,omitempty"`
+	// ScopeDescriptions are sorted by scope.
+	ScopeDescriptions []ScopeDescription `codec:"sd,omitempty"`
 }
 
 // Validate holds every field that a caller may set to its bound.
@@ -137,6 +142,7 @@ func (a *Application) Validate() error {
 	v.signingAlg("/signing_alg", a.SigningAlg)
 	v.addresses("/addresses", a.Addresses)
 	v.declarations("/arguments", a.Arguments)
+	v.scopeDescriptions(a)
 	return v.err("the application is not valid")
 }
 

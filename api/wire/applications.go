@@ -17,6 +17,8 @@ type ApplicationRequest struct {
 
 	Addresses []string           `json:"addresses,omitempty" since:"2" doc:"up to 16 further URIs that resource and audience may name, such as its URL at a gateway; unique"`
 	Arguments []DeclaredArgument `json:"arguments,omitempty" since:"2" doc:"up to 128 arguments of its tools that policies may read"`
+
+	ScopeDescriptions map[string]string `json:"scope_descriptions,omitempty" since:"2" doc:"scopes in words for the consent page, up to 200 characters each"`
 }
 
 // DeclaredArgument is an argument of a tool that policies may read.
@@ -51,4 +53,6 @@ type Application struct {
 
 	Addresses []string           `json:"addresses,omitempty" doc:"further URIs that resource and audience may name"`
 	Arguments []DeclaredArgument `json:"arguments,omitempty" doc:"the arguments of its tools that policies may read"`
+
+	ScopeDescriptions map[string]string `json:"scope_descriptions,omitempty" doc:"scopes in words for the consent page"`
 }

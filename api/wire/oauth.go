@@ -11,7 +11,7 @@ type OAuthError struct {
 // TokenRequest is the form of POST /oauth2/token. The caller authenticates with client_secret_basic, with the fields
 // of client_secret_post or with those of private_key_jwt, never with two of them.
 type TokenRequest struct {
-	GrantType     string `json:"grant_type" doc:"client_credentials, urn:ietf:params:oauth:grant-type:token-exchange (RFC 8693), urn:ietf:params:oauth:grant-type:jwt-bearer (RFC 7523) or urn:openid:params:grant-type:ciba"`
+	GrantType     string `json:"grant_type" doc:"client_credentials, authorization_code, refresh_token, urn:ietf:params:oauth:grant-type:token-exchange (RFC 8693), urn:ietf:params:oauth:grant-type:jwt-bearer (RFC 7523) or urn:openid:params:grant-type:ciba"`
 	Scope         string `json:"scope,omitempty" doc:"separated by spaces; absent: the agent's default scopes"`
 	Audience      string `json:"audience,omitempty" doc:"application id or audience URI"`
 	Resource      string `json:"resource,omitempty" doc:"audience URI (RFC 8707)"`
@@ -21,6 +21,11 @@ type TokenRequest struct {
 
 	ApprovalID    string `json:"approval_id,omitempty" doc:"id of an approval for exactly this request; absent: a matching approval is looked up"`
 	AuthRequestID string `json:"auth_req_id,omitempty" doc:"for urn:openid:params:grant-type:ciba: the id from POST /oauth2/bc-authorize"`
+
+	Code         string `json:"code,omitempty" doc:"for authorization_code"`
+	CodeVerifier string `json:"code_verifier,omitempty" doc:"for authorization_code (RFC 7636)"`
+	RedirectURI  string `json:"redirect_uri,omitempty" doc:"for authorization_code: if present, it must be the one that received the code"`
+	RefreshToken string `json:"refresh_token,omitempty" doc:"for refresh_token"`
 
 	Assertion string `json:"assertion,omitempty" doc:"for urn:ietf:params:oauth:grant-type:jwt-bearer: an identity assertion grant (ID-JAG) of a trusted issuer"`
 
@@ -64,6 +69,7 @@ type Token struct {
 	Scope       string `json:"scope" doc:"granted scopes, separated by spaces"`
 	SessionID   string `json:"session_id"`
 
+	RefreshToken    string `json:"refresh_token,omitempty" doc:"for authorization_code and refresh_token: it replaces the previous one"`
 	IssuedTokenType string `json:"issued_token_type,omitempty" doc:"for an exchange: urn:ietf:params:oauth:token-type:access_token"`
 }
 
@@ -128,7 +134,7 @@ type Actor struct {
 // Metadata is the authorization server's metadata (RFC 8414).
 type Metadata struct {
 	Issuer                           string   `json:"issuer"`
-	AuthorizationEndpoint            string   `json:"authorization_endpoint" doc:"does not support interactive sign-in yet"`
+	AuthorizationEndpoint            string   `json:"authorization_endpoint" doc:"usable if grant_types_supported lists authorization_code"`
 	TokenEndpoint                    string   `json:"token_endpoint"`
 	JWKSURI                          string   `json:"jwks_uri"`
 	IntrospectionEndpoint            string   `json:"introspection_endpoint"`
@@ -158,6 +164,10 @@ type Metadata struct {
 	SubjectTypes                   []string `json:"subject_types_supported" doc:"public: sub is the same for every application"`
 	IDTokenAlgorithms              []string `json:"id_token_signing_alg_values_supported" doc:"algorithms that sign access tokens; Deputy issues no ID tokens"`
 	IntrospectionSigningAlgorithms []string `json:"introspection_signing_alg_values_supported" doc:"RFC 9701 section 7"`
+
+	ResponseModes    []string `json:"response_modes_supported,omitempty"`
+	IssuerInResponse bool     `json:"authorization_response_iss_parameter_supported,omitempty" doc:"RFC 9207"`
+	ClientDocuments  bool     `json:"client_id_metadata_document_supported,omitempty" doc:"a registered URL can be a client_id"`
 }
 
 // JWKS is a JSON Web Key Set (RFC 7517) of the public keys that tokens are signed with.
