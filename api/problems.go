@@ -73,6 +73,9 @@ var Problems = map[identity.Code]problem{
 	identity.CodeSubjectInvalid:  {400, "The subject or actor token is not good", "invalid_request"},
 	identity.CodeKeysUnavailable: {503, "Keys that are published elsewhere can't be had right now", "temporarily_unavailable"},
 
+	identity.CodeProviderUnavailable: {503, "The identity provider is unavailable", "temporarily_unavailable"},
+	identity.CodeAccountWaiting:      {403, "The address belongs to another account", "invalid_grant"},
+
 	identity.CodeJoinTokenInvalid: {403, "The join token is not valid", "access_denied"},
 	identity.CodeJoinTokenExpired: {403, "The join token has expired", "access_denied"},
 	identity.CodeJoinTokenUsed:    {403, "The join token was used", "access_denied"},

@@ -42,6 +42,10 @@ type APIToken struct {
 	Imported bool `codec:"im,omitempty"`
 	// Applications are the names of the applications that role gateway guards.
 	Applications []string `codec:"ap,omitempty"`
+	// Approves limits role approver to what matches one entry. Empty: no limit.
+	Approves []ApproverLimit `codec:"al,omitempty"`
+	// Person created the token, with a sign-in or through other tokens.
+	Person string `codec:"pe,omitempty"`
 }
 
 // Has reports whether the token carries the role, by itself or as admin.
@@ -111,6 +115,9 @@ func (t *APIToken) Validate() error {
 		v.add("/applications", "limits only role gateway; add that role, or name no applications")
 	}
 	v.names("/applications", t.Applications, MaxGuarded)
+	for _, limit := range t.Approves {
+		v.approverLimit("/approves", limit, t.Roles)
+	}
 	if !t.Expires.IsZero() && t.Expires <= t.Created {
 		v.add("/expires_at", "lies in the past")
 	}

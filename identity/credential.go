@@ -137,8 +137,8 @@ const (
 
 // Beginnings of secrets.
 var (
-	// Those of this project: of clients, API tokens and join tokens.
-	secretPrefixes = [...]string{"dps_", "dpr_", "dpt_", "dpj_"}
+	// Those of this project: of clients, API tokens, join tokens and sign-ins.
+	secretPrefixes = [...]string{"dps_", "dpr_", "dpt_", "dpj_", "dpu_"}
 	// What base64 makes of ':' and such a prefix, as in Basic credentials, at each place within its groups of three bytes.
 	encodedPrefixes = [...]string{"OmRwc1", "pkcHNf", "6ZHBzX", "OmRwdF", "pkcHRf", "6ZHB0X", "OmRwal", "pkcGpf", "6ZHBqX"}
 )

@@ -77,6 +77,7 @@ type Principal struct {
 	Created     Instant  `codec:"ct"`
 	Updated     Instant  `codec:"ut"`
 	Revision    uint64   `codec:"r"`
+	Link        *Link    `codec:"lk,omitempty"` // nil before the first sign-in
 }
 
 // Handle is the principal's handle at their current generation.
@@ -88,6 +89,9 @@ func (p *Principal) Validate() error {
 	v.principal("/id", p.ID)
 	v.text("/display_name", p.DisplayName, MaxDescriptionLength)
 	v.groups("/groups", p.Groups)
+	if p.Link != nil {
+		v.link(p.Link, p.ID)
+	}
 	return v.err("the principal is not valid")
 }
 

@@ -65,6 +65,9 @@ const (
 	CodeSubjectInvalid  Code = "invalid-subject"    // a token shown as proof of another party is not good
 	CodeKeysUnavailable Code = "keys-unavailable"   // public keys that are published elsewhere can't be had right now
 
+	CodeProviderUnavailable Code = "provider-unavailable" // the identity provider is down or misconfigured
+	CodeAccountWaiting      Code = "account-waiting"      // the address belongs to another account, until an admin decides
+
 	CodeJoinTokenInvalid Code = "join-token-invalid"
 	CodeJoinTokenExpired Code = "join-token-expired"
 	CodeJoinTokenUsed    Code = "join-token-used"

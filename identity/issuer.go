@@ -47,6 +47,8 @@ type TrustedIssuer struct {
 	Created  Instant `codec:"ct"`
 	By       string  `codec:"b,omitempty"` // id of the API token that trusts it; empty where format 1 was in force
 	Revision uint64  `codec:"r"`
+
+	SignIn *SignInSettings `codec:"si,omitempty"` // nil: people cannot sign in with it. Since format 2.
 }
 
 // MayName reports whether the issuer may assert the principal.
@@ -92,5 +94,8 @@ func (t *TrustedIssuer) Validate() error {
 	}
 	v.between("/max_age_seconds", t.MaxAge, MinIDTokenAgeSeconds, MaxIDTokenAgeSeconds)
 	v.keys("/jwks", t.Keys, "/jwks_uri", t.KeysURI)
+	if t.SignIn != nil {
+		v.signIn(t.SignIn)
+	}
 	return v.err("the trusted issuer is not valid")
 }

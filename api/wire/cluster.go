@@ -75,7 +75,8 @@ type APITokenRequest struct {
 	Agents    []string         `json:"agents,omitempty" doc:"for role runtime: the agents it may run, or *"`
 	ExpiresAt identity.Instant `json:"expires_at,omitempty" doc:"absent: never"`
 
-	Applications []string `json:"applications,omitempty" since:"2" doc:"for role gateway: the applications that it guards"`
+	Applications []string       `json:"applications,omitempty" since:"2" doc:"for role gateway: the applications that it guards"`
+	Approves     *ApproverLimit `json:"approves,omitempty" since:"2" doc:"limits role approver; absent: no limit"`
 }
 
 // APIToken is an operator's or a runtime's access.
@@ -90,7 +91,9 @@ type APIToken struct {
 	Token     string           `json:"token,omitempty" doc:"shown once, in the response to the create"`
 	Hint      string           `json:"hint,omitempty" doc:"if the response to a create has no token: why, and what to do"`
 
-	Applications []string `json:"applications,omitempty" doc:"the applications that role gateway guards"`
+	Applications []string       `json:"applications,omitempty" doc:"the applications that role gateway guards"`
+	Approves     *ApproverLimit `json:"approves,omitempty" doc:"the limit of role approver"`
+	Person       string         `json:"person,omitempty" doc:"the person who created it, with a sign-in or through other tokens"`
 }
 
 // DrainRequest says whether a node is to drain.

@@ -17,6 +17,8 @@ type TrustedIssuerRequest struct {
 	JWKSURI        string                  `json:"jwks_uri,omitempty" zero:"invalid" doc:"URL of its keys; if this and jwks are absent, the URL comes from its discovery document"`
 
 	IdentityGrants bool `json:"identity_grants,omitempty" since:"2" doc:"true: its identity assertion grants (ID-JAG) let agents act for its users without a delegation from the user"`
+
+	SignIn *SignInSettings `json:"sign_in,omitempty" since:"2" doc:"lets people sign in with this issuer"`
 }
 
 // TrustedIssuer is an issuer whose ID tokens prove who a user is.
@@ -33,4 +35,8 @@ type TrustedIssuer struct {
 	CreatedAt      identity.Instant        `json:"created_at"`
 	CreatedBy      string                  `json:"created_by,omitempty" doc:"id of the API token that added it; absent if it is older than format 2"`
 	Revision       uint64                  `json:"revision"`
+
+	SignIn          *SignInSettings `json:"sign_in,omitempty" doc:"without the client secret"`
+	HasClientSecret bool            `json:"has_client_secret,omitempty"`
+	RedirectURIs    []string        `json:"redirect_uris,omitempty" doc:"register these at the provider"`
 }

@@ -26,4 +26,5 @@ type Principal struct {
 	CreatedAt   identity.Instant `json:"created_at"`
 	UpdatedAt   identity.Instant `json:"updated_at"`
 	Revision    uint64           `json:"revision" doc:"log index of the last change"`
+	Link        *Link            `json:"link,omitempty" doc:"absent before the first sign-in"`
 }
