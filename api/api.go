@@ -59,6 +59,7 @@ type Options struct {
 	Denials     Denials
 	OneTime     OneTime
 	RemoteKeys  RemoteKeys
+	Providers   ProviderClient
 	Sessions    Sessions
 	Gateways    GatewayTracker
 	PolicyHits  PolicyHitsAsker
@@ -75,6 +76,8 @@ type Options struct {
 	Introspections Introspections
 	// UnrecordedAnswers has answers go out whose record can't be written; they are counted. Optional: there is none then.
 	UnrecordedAnswers bool
+	// DemoSignIn lets local requests sign in as the people of the demo. Optional.
+	DemoSignIn bool
 	// Suspect returns why the state may be wrong, and not only old. The node then answers nothing but its status. Optional.
 	Suspect func() error
 
@@ -97,7 +100,7 @@ func (o *Options) validate() error {
 		missing(o.Freshness == nil, "Freshness"), missing(o.Cluster == nil, "Cluster"),
 		missing(o.Denials == nil, "Denials"), missing(o.OneTime == nil, "OneTime"), missing(o.RemoteKeys == nil, "RemoteKeys"), missing(o.Sessions == nil, "Sessions"),
 		missing(o.PolicyHits == nil, "PolicyHits"), missing(o.Gateways == nil, "Gateways"),
-		missing(o.Audit == nil, "Audit"), missing(o.Trail == nil, "Trail"),
+		missing(o.Audit == nil, "Audit"), missing(o.Trail == nil, "Trail"), missing(o.Providers == nil, "Providers"),
 	)
 }
 

@@ -20,11 +20,14 @@ func (a *API) NewRecord(c *Call) *audit.Record {
 		Kind: c.Audit.Kind, Action: c.route.Name, Credential: c.caller.Credential,
 		SourceIP: c.source, RequestID: TextOf(c.id), Tool: c.Audit.tool,
 	}
+	if c.caller.Token != nil {
+		r.Person = c.caller.person
+	}
 	r.TraceID, r.SpanID = audit.ParseTraceparent(TextOf(c.ctx.Request.Header.PeekCanonical(headerTraceparent)))
 	switch {
 	case c.caller.Application != nil:
 		r.Application = c.caller.Application.Name
-	case c.caller.User != nil:
+	case c.caller.User != nil && (c.caller.Token == nil || len(c.route.Roles) == 0):
 		r.Principal = c.caller.User.Principal
 	}
 	return r

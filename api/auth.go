@@ -37,6 +37,9 @@ func (a *API) findCaller(c *Call, identify func(*Call) error) error {
 		return unknown
 	}
 	moved, err := a.reachIndex(c)
+	if err != nil && identity.CodeOf(err) == identity.CodeStaleIndex && c.presentsSignIn() { // a browser has set no precondition
+		return identity.Errorf(identity.CodeNotFresh, "%v", err).WithHint("try again in a second")
+	}
 	if err != nil {
 		return err
 	}
@@ -54,6 +57,9 @@ func (c *Call) IdentifyAgain() error {
 
 // Authorize finds out who calls an admin route and whether they may.
 func (a *API) Authorize(c *Call) error {
+	if c.route.Path == SignInsPath {
+		return a.authenticateSignIn(c)
+	}
 	if c.route.User {
 		return a.Authenticate(c, (*Call).identifyUser)
 	}
@@ -62,6 +68,8 @@ func (a *API) Authorize(c *Call) error {
 	}
 	identify := (*Call).identifyToken
 	switch {
+	case c.route.People && !c.route.Clients:
+		identify = (*Call).identifyTokenOrUser
 	case c.route.Clients:
 		identify = (*Call).identifyAsker
 	case c.route.Path == GlobalRevocationPath:
@@ -82,7 +90,7 @@ func (c *Call) MayCall() error {
 		}
 		return nil
 	}
-	if c.caller.User != nil { // authenticated by their identity provider
+	if c.caller.User != nil && c.caller.Token == nil { // authenticated by their identity provider
 		return nil
 	}
 	return RequireRole(c.caller.Token, c.route.Roles)
@@ -102,6 +110,10 @@ func RequireRole(token *identity.APIToken, roles []identity.Role) error {
 	for i, role := range roles {
 		names[i] = string(role)
 	}
+	if len(token.Hash) == 0 {
+		return identity.Errorf(identity.CodeForbidden, "%s lacks the role: this needs %s", token.Name, strings.Join(names, " or ")).
+			WithHint("roles come from your groups, and admin and approver last one hour; sign in again (`deputy login`), or ask an admin")
+	}
 	return identity.Errorf(identity.CodeForbidden, "API token %s lacks the role: this needs %s", token.ID, strings.Join(names, " or ")).
 		WithHint("an admin can make a token that has it: deputy api-token create --role %s", names[0])
 }
@@ -114,7 +126,11 @@ func (c *Call) identifyToken() error {
 			WithHint("send Authorization: SSWS <token>")
 	}
 	c.consulted = true
-	token, ok := c.view.APITokenByHash(identity.HashSecret(TextOf(secret)))
+	hash := identity.HashSecret(TextOf(secret))
+	token, ok := c.view.APITokenByHash(hash)
+	if !ok && c.presentsSignIn() {
+		return c.identifySignIn(hash)
+	}
 	if !ok || !token.ActiveAt(c.now) {
 		return identity.Errorf(identity.CodeUnauthenticated, "the API token is unknown, deleted or expired")
 	}
@@ -122,7 +138,7 @@ func (c *Call) identifyToken() error {
 		return identity.Errorf(identity.CodeUnauthenticated, "the API token comes from the backup, and may have been deleted since").
 			WithHint("use one of this cluster's own until `deputy cluster open`")
 	}
-	c.caller = caller{Token: token, Credential: token.ID}
+	c.caller = caller{Token: token, Credential: token.ID, person: c.view.PersonOf(token.Person)}
 	return nil
 }
 

@@ -41,6 +41,7 @@ type received struct {
 	idBuffer [64]byte
 	source   netip.Addr
 	origin   *envelope // at the leader, of a request that another node has forwarded
+	nested   bool      // a subrequest
 	form     form
 }
 
@@ -58,6 +59,7 @@ type authentication struct {
 	payer     string            // whose quota the request takes, if not the caller's
 	identify  func(*Call) error // finds the caller in the view
 	assertion *proofs.Assertion // the caller's proof, until it is used up
+	account   *identity.Account // that a provider has confirmed for this request
 	consulted bool              // a credential was looked up, so a refusal may depend on the state
 	decoded   [maxClientCredentials]byte
 }
@@ -124,19 +126,24 @@ func (p *callPool) put(c *Call) {
 	p.pool.Put(c)
 }
 
-// caller is who asks. Exactly one of the four is set on an authenticated request.
+// caller is who asks. Exactly one of the four is set on an authenticated request, except that a person's sign-in sets
+// both User and Token. That token holds the current roles, and has no hash.
 type caller struct {
 	Token       *identity.APIToken
 	Agent       *identity.Agent
 	Application *identity.Application
 	User        *User
 	Credential  string // crd_… that an agent or application proved itself with; an API token's own tok_…; iss_… of a user's issuer
+
+	SignIn   *identity.SignIn // if the caller presented one
+	person   string
+	personal bool // the user acts for themselves, not in a role
 }
 
 // ID names the caller in the log and in the audit trail.
 func (c caller) ID() string {
 	switch {
-	case c.Token != nil:
+	case c.Token != nil && !c.personal:
 		return c.Token.ID
 	case c.Agent != nil:
 		return c.Agent.Name

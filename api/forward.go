@@ -135,6 +135,9 @@ func (c *Call) envelope() *envelope {
 		command: c.command.internal, seed: c.seed.seed, patience: c.command.wait.patience(), body: c.ctx.PostBody(),
 		headers: []header{acceptsIndexed()},
 	}
+	if c.account != nil {
+		e.headers = append(e.headers, header{headerAccount, string(EncodeJSON(c.account))})
+	}
 	for _, name := range forwardedHeaders {
 		value := string(c.ctx.Request.Header.Peek(name))
 		switch name {

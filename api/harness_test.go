@@ -327,7 +327,7 @@ func newNode(t testing.TB, g *group, number int, tune ...func(*Options)) *node {
 	n.sessions, n.hits = newStubSessions(n), &stubHits{n: n}
 	n.log = openLog(t, n)
 	o := Options{
-		NodeID: n.name(), Proposer: n, RemoteKeys: remoteKeys, FSM: n.fsm, Policy: policy.NewEngine(), Minter: n.minter, Verifier: verifier,
+		NodeID: n.name(), Proposer: n, RemoteKeys: remoteKeys, Providers: remote, FSM: n.fsm, Policy: policy.NewEngine(), Minter: n.minter, Verifier: verifier,
 		Revocations: set, Journal: n.journal, Keys: keys, Freshness: n, Cluster: n.cluster, Denials: n.denials, OneTime: g.memory, Sessions: n.sessions, PolicyHits: n.hits, Audit: wholeAudit{n.log}, Trail: stubTrail{n}, Clock: clock, Registerer: n.registry,
 		Logger: slog.New(slog.NewTextHandler(n.logs, nil)), Gateways: newGatewayTracker(n, clock),
 	}

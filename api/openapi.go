@@ -55,8 +55,8 @@ func describe(routes []Route, version string) (description, error) {
 			"schemas": s.components,
 			"securitySchemes": object{
 				"token":  object{"type": "apiKey", "in": "header", "name": "Authorization", "description": "SSWS <API token>"},
-				"bearer": object{"type": "http", "scheme": "bearer", "description": "the same API token as a bearer"},
-				"user":   object{"type": "http", "scheme": "bearer", "description": "an ID token of a trusted issuer"},
+				"bearer": object{"type": "http", "scheme": "bearer", "description": "the same API token as a bearer, or the secret of a sign-in"},
+				"user":   object{"type": "http", "scheme": "bearer", "description": "an ID token of a trusted issuer, or the secret of a sign-in"},
 				"proxy":  object{"type": "apiKey", "in": "header", "name": wire.HeaderCredential, "description": "NAME:SECRET of an application, from the proxy in front of it"},
 				"client": object{"type": "http", "scheme": "basic", "description": "client_id and client_secret of an agent or application (RFC 6749 section 2.3.1)"},
 			},
@@ -219,6 +219,12 @@ func security(r *Route) []object {
 		return []object{{"token": []string{}}, {"bearer": []string{}}, {"client": []string{}}}
 	}
 	all := []object{{"token": []string{}}, {"bearer": []string{}}}
+	if r.People {
+		all = append(all, object{"user": []string{}})
+	}
+	if r.Path == SignInsPath {
+		all = append(all, object{}) // the code in the body
+	}
 	if r.Applications {
 		all = append(all, object{"client": []string{}})
 	}

@@ -15,6 +15,8 @@ import (
 type RemoteKeys interface {
 	// Get returns what is known of a source, or asks it.
 	Get(ctx context.Context, s outbound.Source) (outbound.Document[*proofs.Keys], error)
+	// Endpoints returns the endpoints in an issuer's metadata.
+	Endpoints(ctx context.Context, issuer string) (outbound.Endpoints, error)
 	// Newer asks a source again for a key that the document lacks; outbound.ErrUnchanged says that there is none.
 	Newer(ctx context.Context, s outbound.Source, than outbound.Document[*proofs.Keys]) (outbound.Document[*proofs.Keys], error)
 }

@@ -75,6 +75,7 @@ type Quotas struct {
 	Streams           Quota // followers of the revocation set
 
 	waiting    Quota // requests that wait for an index
+	redeeming  Quota // sign-ins that wait for a provider
 	trails     Quota // queries of the audit trail
 	unsent     Quota // bytes of large responses
 	forwarding Quota // writes on their way to the leader

@@ -33,6 +33,9 @@ func (c *Call) SubjectID() (string, error) {
 		return id.ID, nil
 	case "iss_sub":
 		issuer, ok := c.view.TrustedIssuerByURL(id.Issuer)
+		if holder, linked := c.view.AccountHolder(id.Issuer, id.Subject); ok && linked {
+			return holder.ID, nil
+		}
 		switch {
 		case id.Subject == "":
 			return "", InvalidField("/sub_id/sub", "is missing")

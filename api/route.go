@@ -50,8 +50,10 @@ type Route struct {
 	Status int
 	// Produces is the response's media type where it isn't JSON.
 	Produces string
-	// User says that the caller is a user, known by an ID token, and not the holder of an API token.
+	// User says that the caller is a user, known by an ID token or a sign-in, and not the holder of an API token.
 	User bool
+	// People accepts an ID token as well as an API token or a sign-in. The handler decides what the caller may do.
+	People bool
 	// Clients says that agents and applications may call it as well, with their own credentials.
 	Clients bool
 	// Once says that a write is not repeated where its outcome is unknown.

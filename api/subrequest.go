@@ -50,7 +50,7 @@ func (a *API) runSubrequest(c *Call, s *subrequest) (outcome, error) {
 	sub := a.calls.get()
 	defer a.calls.put(sub)
 	sub.api, sub.ctx, sub.route, sub.id = a, &inner, &route, c.id
-	sub.lease, sub.now, sub.view = c.lease, c.now, c.view
+	sub.lease, sub.now, sub.view, sub.nested = c.lease, c.now, c.view, true
 	sub.caller, sub.identify, sub.source = c.caller, (*Call).identifyAsker, c.source
 	if s.grantor != nil {
 		inner.Request.Header.Set(fasthttp.HeaderAuthorization, "Bearer "+string(s.grantor.assertion))

@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/deputy-id/deputy/api/wire"
@@ -10,24 +11,27 @@ import (
 	"github.com/deputy-id/deputy/proofs"
 )
 
-// User is who an ID token speaks of.
+// User is a person whom an identity provider has identified.
 type User struct {
 	assertion []byte // the text of an identity assertion grant; it ends with the request
 	Principal string
 	Issuer    string // iss_… of their issuer
 	token     *proofs.IDToken
 	Grant     *proofs.IdentityGrant // of a user who is named by one in place of an ID token
+	Account   *identity.Account     // as of their latest sign-in; may be nil
+	person    string
+	lapsed    []identity.Role
 }
 
 // caller has the audit trail tell a user's own doing from what was done on the word of their identity provider.
-func (u *User) caller() caller { return caller{User: u, Credential: u.Issuer} }
+func (u *User) caller() caller { return caller{User: u, Credential: u.Issuer, person: u.person} }
 
 // Allows reports whether the agent may act for the user by this token (RFC 8693 section 4.4).
 func (u *User) Allows(issuer, agent string) bool {
 	if u.Grant != nil {
 		return u.Grant.ClientID == agent
 	}
-	return u.token.MayAct == nil || u.token.MayAct.Allows(issuer, agent)
+	return u.token == nil || u.token.MayAct == nil || u.token.MayAct.Allows(issuer, agent)
 }
 
 // ProveUser verifies an ID token of a trusted issuer (OpenID Connect Core section 3.1.3.7). Refusals say why: whoever
@@ -43,17 +47,7 @@ func (a *API) ProveUser(c *Call, token []byte, nonce string) (User, error) {
 		return User{}, identity.Errorf(identity.CodeSubjectInvalid, "the ID token is of an issuer that is not trusted").
 			WithHint("an admin adds it with `deputy trusted-issuer add`")
 	}
-	keys, id := keySets{}, (*proofs.IDToken)(nil)
-	if err := a.addKeys(&keys, issuer.Keys, sourceOf(issuer)); err != nil {
-		return User{}, err
-	}
-	err = a.verifyWithKeys(&keys, func(sets []*proofs.Keys) (err error) {
-		rules := proofs.IDTokenRules{
-			Issuer: issuer.Issuer, Audiences: issuer.Clients, MaxAge: time.Duration(issuer.MaxAge) * time.Second, Nonce: nonce,
-		}
-		id, err = rules.Verify(token, c.now, sets[0])
-		return err
-	})
+	id, err := a.verifyIDToken(c, issuer, token, proofs.IDTokenRules{Audiences: issuer.Clients, Nonce: nonce})
 	if err != nil {
 		return User{}, badIDToken(err)
 	}
@@ -66,7 +60,58 @@ func (a *API) ProveUser(c *Call, token []byte, nonce string) (User, error) {
 	if err := mayName(issuer, who.Principal); err != nil {
 		return User{}, err
 	}
+	return c.followLink(who, issuer.Issuer, id.Subject)
+}
+
+// verifyIDToken completes the rules with those of the issuer.
+func (a *API) verifyIDToken(c *Call, issuer *identity.TrustedIssuer, token []byte, rules proofs.IDTokenRules) (id *proofs.IDToken, err error) {
+	var keys keySets
+	if err := a.addKeys(&keys, issuer.Keys, sourceOf(issuer)); err != nil {
+		return nil, err
+	}
+	rules.Issuer, rules.MaxAge = issuer.Issuer, time.Duration(issuer.MaxAge)*time.Second
+	err = a.verifyWithKeys(&keys, func(sets []*proofs.Keys) (err error) {
+		id, err = rules.Verify(token, c.now, sets[0])
+		return err
+	})
+	return id, err
+}
+
+// followLink applies what sign-ins have recorded. A linked account stays the same person under any address, and another
+// account of that issuer cannot use their addresses.
+func (c *Call) followLink(who User, issuer, subject string) (User, error) {
+	if holder, ok := c.view.AccountHolder(issuer, subject); ok {
+		if !c.view.SamePerson(holder.ID, who.Principal) {
+			who.Principal = holder.ID
+		}
+		who.Account = &holder.Link.Account
+	} else if p, ok := c.view.Principal(who.Principal); ok && p.Link != nil && p.Link.Account.Issuer == issuer {
+		return User{}, AccountWaiting(p.ID)
+	}
+	who.person = c.view.PersonOf(who.Principal)
 	return who, nil
+}
+
+// AccountWaiting refuses an account whose address is linked to another one.
+func AccountWaiting(address string) error {
+	return identity.Errorf(identity.CodeAccountWaiting, "%s belongs to another account at the identity provider", address).
+		WithHint("after you have tried to sign in, an admin can decide: deputy principal link %s", address)
+}
+
+// unauthenticated turns a refused ID token into a 401.
+func unauthenticated(err error) error {
+	if refusal, ok := errors.AsType[*identity.Error](err); ok && refusal.Code == identity.CodeSubjectInvalid {
+		return identity.Errorf(identity.CodeUnauthenticated, "%s", refusal.Message).WithHint("%s", refusal.Hint)
+	}
+	return err
+}
+
+// identifyTokenOrUser recognizes an ID token by its two dots.
+func (c *Call) identifyTokenOrUser() error {
+	if _, token := Authorization(c.ctx); strings.Count(TextOf(token), ".") == 2 {
+		return c.identifyUser()
+	}
+	return c.identifyToken()
 }
 
 // mayName refuses a user outside the issuer's domains.
@@ -97,8 +142,11 @@ func badIDToken(err error) error {
 	return identity.Errorf(identity.CodeSubjectInvalid, "the ID token is not good: %s", refused.Detail)
 }
 
-// identifyUser reads `Authorization: Bearer <ID token>`. From another node it may be an identity assertion grant.
+// identifyUser reads a sign-in or an ID token. From another node it may be an identity assertion grant.
 func (c *Call) identifyUser() error {
+	if c.presentsSignIn() {
+		return c.identifyToken()
+	}
 	scheme, token := Authorization(c.ctx)
 	if !EqualFold(scheme, "bearer") || len(token) == 0 {
 		return identity.Errorf(identity.CodeUnauthenticated, "the request has no ID token").
@@ -109,11 +157,7 @@ func (c *Call) identifyUser() error {
 	}
 	who, err := c.api.ProveUser(c, token, "")
 	if err != nil {
-		var refusal *identity.Error
-		if errors.As(err, &refusal) && refusal.Code == identity.CodeSubjectInvalid {
-			return identity.Errorf(identity.CodeUnauthenticated, "%s", refusal.Message).WithHint("%s", refusal.Hint)
-		}
-		return err
+		return unauthenticated(err)
 	}
 	c.caller = who.caller()
 	return nil
@@ -152,7 +196,7 @@ func (a *API) ProveGrant(c *Call, assertion []byte, agent string) (User, error) 
 	if err := mayName(issuer, who.Principal); err != nil {
 		return User{}, err
 	}
-	return who, nil
+	return c.followLink(who, issuer.Issuer, who.Grant.Subject)
 }
 
 // BadIdentityGrant is what RFC 7523 section 3.1 answers to an assertion that is not good.

@@ -46,6 +46,7 @@ func appendBody(dst []byte, r *Record, at identity.Instant) []byte {
 	e.optional(`,"action":`, r.Action)
 	e.optional(`,"agent_type":`, string(r.AgentType))
 	e.optional(`,"credential":`, r.Credential)
+	e.optional(`,"person":`, r.Person)
 	e.optional(`,"application":`, r.Application)
 	e.list(`,"audience":`, r.Audience)
 	e.optional(`,"target":`, r.Target)

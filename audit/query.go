@@ -149,7 +149,7 @@ func (q *Query) personTerm() (t term) {
 		quoted := appendQuoted(nil, id)
 		t.keys = append(t.keys, keyOf("principal", quoted[1:len(quoted)-1]))
 	}
-	if !identity.IsAddress(q.Principal) {
+	if !identity.IsAddress(q.Principal) && len(q.Spellings) <= 1 {
 		t.text = appendQuoted(nil, q.Principal)
 	}
 	return t
@@ -281,6 +281,11 @@ func (s *scan) mayMatch(line []byte) bool {
 	return true
 }
 
+func (q *Query) namesPerson(id string) bool {
+	same := func(other string) bool { return identity.SamePerson(other, id) }
+	return same(q.Principal) || slices.ContainsFunc(q.Spellings, same)
+}
+
 func (q *Query) matches(e *Entry) bool {
 	is := func(want, have string) bool { return want == "" || want == have }
 	switch {
@@ -288,7 +293,7 @@ func (q *Query) matches(e *Entry) bool {
 		len(q.Kinds) == 0 && (e.Kind == KindSegment || e.Kind == KindCheckpoint),
 		q.From != 0 && e.Time < q.From, q.To != 0 && e.Time >= q.To,
 		!is(string(q.Decision), string(e.Decision)), !is(string(q.Outcome), string(e.Outcome)),
-		q.Principal != "" && !identity.SamePerson(q.Principal, e.Principal), !is(q.Session, e.Session), !is(q.Tool, e.Tool), !is(q.Approval, e.Approval),
+		q.Principal != "" && !q.namesPerson(e.Principal), !is(q.Session, e.Session), !is(q.Tool, e.Tool), !is(q.Approval, e.Approval),
 		!is(q.Credential, e.Credential), !is(q.Application, e.Application), !is(q.Target, e.Target),
 		!is(q.RequestID, e.RequestID), !is(q.TraceID, e.TraceID),
 		q.SourceIP != "" && (!e.SourceIP.IsValid() || e.SourceIP.String() != q.SourceIP),

@@ -147,6 +147,7 @@ type Record struct {
 	Action      string             `json:"action,omitempty"` // CreateSession, CallTool, or the route of a change
 	AgentType   identity.AgentType `json:"agent_type,omitempty"`
 	Credential  string             `json:"credential,omitempty"` // what the caller proved itself with
+	Person      string             `json:"person,omitempty"`     // the human behind that credential
 	Application string             `json:"application,omitempty"`
 	Audience    []string           `json:"audience,omitempty"`
 	Target      string             `json:"target,omitempty"` // what was acted on

@@ -55,6 +55,8 @@ func denies(b Body) bool {
 	case KillAgent, DeleteAgent, KillPrincipal, DeletePrincipal, RemoveCredential, WithdrawDelegation, Revoke, DeleteAPIToken, DistrustIssuer,
 		DeleteJoinToken, BarMember, RemoveMember, RotateKey, RotateGossip, Recover, BeginRestore, Import, EndRestore, OpenMinting:
 		return true
+	case EndSignIns:
+		return true
 	case DrainMember:
 		return b.Draining
 	case PutPolicy:
@@ -199,6 +201,17 @@ func (s *state) dispatch(b Body) (any, *identity.Error) {
 		return value(s.trustIssuer(b))
 	case DistrustIssuer:
 		return value(s.distrustIssuer(b))
+	case ConfigureSignIn:
+		return value(s.configureSignIn(b))
+	case StartSignIn:
+		return nil, s.startSignIn(b)
+	case EndSignIns:
+		s.endSignIns(b)
+		return nil, nil
+	case LinkAccount:
+		return value(s.linkAccount(b))
+	case ResolveLink:
+		return value(s.resolveLink(b))
 	case PutPolicy:
 		return value(s.putPolicy(b))
 	case SetPolicyMode:

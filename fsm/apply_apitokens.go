@@ -92,6 +92,11 @@ func (s *state) keepsAdmin(ended []*identity.APIToken) *identity.Error {
 // endAPIToken deletes a token whose handle was revoked. The last one with role admin stays, or no caller could
 // ever make another: it goes when there is one. Until then its entry does not expire (see expiryOf).
 func (s *state) endAPIToken(id string) (known bool) {
+	if _, ok := s.signIn(id); ok {
+		s.endSignIns(EndSignIns{ID: id})
+		return true
+	}
+	s.dropSignIns(signInsOf(s.rows(), "", id))
 	t, ok := first[identity.APIToken](s.rows(), tableAPITokens, indexID, id)
 	if ok && !s.isLastAdmin(t) {
 		s.dropAPIToken(t)
@@ -102,7 +107,7 @@ func (s *state) endAPIToken(id string) (known bool) {
 // dropRevokedAPITokens deletes the token that endAPIToken had to leave, now that another admin is there.
 func (s *state) dropRevokedAPITokens() {
 	for _, t := range list[identity.APIToken](s.rows(), tableAPITokens, "", maxRows) {
-		if s.isRevoked(identity.CredentialHandle(t.ID)) {
+		if s.isRevoked(identity.CredentialHandle(t.ID)) && (s.format < 2 || !s.isLastAdmin(t)) {
 			s.dropAPIToken(t)
 		}
 	}
@@ -111,13 +116,15 @@ func (s *state) dropRevokedAPITokens() {
 func (s *state) dropAPIToken(t *identity.APIToken) {
 	s.remove(tableAPITokens, t)
 	s.secrets.delete(t)
+	s.dropSignIns(signInsOf(s.rows(), "", t.ID))
 	s.apiTokens--
 }
 
-// isLastAdmin reports whether no token would have role admin without this token.
+// isLastAdmin reports whether no token would have role admin without this token. As in keepsAdmin, a token that expires
+// cannot replace one that does not.
 func (s *state) isLastAdmin(t *identity.APIToken) bool {
 	return t.Has(identity.RoleAdmin) && count(s.rows(), tableAPITokens, func(o *identity.APIToken) bool {
-		return o.ID != t.ID && o.Has(identity.RoleAdmin) && o.ActiveAt(s.time)
+		return o.ID != t.ID && o.Has(identity.RoleAdmin) && o.ActiveAt(s.time) && (s.format < 2 || o.Expires.IsZero() || !t.Expires.IsZero())
 	}) == 0
 }
 

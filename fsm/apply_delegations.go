@@ -54,10 +54,8 @@ func (s *state) createDelegation(b CreateDelegation) (*record, *identity.Error) 
 // mayLend holds a new delegation to what was stopped or withdrawn in any spelling of the person, and to the bound of the
 // pair.
 func (s *state) mayLend(people []*principalRow, agent *agentRow, regrant bool) *identity.Error {
-	for _, p := range people {
-		if p.Status != identity.StatusActive {
-			return principalStopped(p)
-		}
+	if err := allActive(people); err != nil {
+		return err
 	}
 	if p := people[0]; s.pairIsFull(p, agent) {
 		return identity.Errorf(identity.CodeLimitReached, "%s has %d active delegations to agent %s, which is the most allowed", p.ID, MaxPairDelegations, agent.Name).

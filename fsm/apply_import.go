@@ -201,6 +201,7 @@ func (s *state) take(i *imported) (tokens []string) {
 		row.Status = identity.Status(s.texts.intern(string(row.Status)))
 		row.Revision = s.index
 		s.principals.set(row)
+		s.indexLink(row.Link)
 		if generation, reason := s.stoppedAt("usr_", row.ID); generation >= row.Generation {
 			changed := *row
 			s.stopPrincipal(&changed, generation, true, reason)

@@ -35,7 +35,7 @@ func (s *state) newPrincipal(p identity.Principal) *principalRow {
 	row := &principalRow{Principal: p}
 	row.Generation = s.nextGeneration()
 	row.born = row.Generation
-	row.Status, row.Created = identity.StatusActive, s.time
+	row.Status, row.Created, row.Link = identity.StatusActive, s.time, nil
 	s.recallPrincipal(row)
 	return row
 }
@@ -49,6 +49,13 @@ func (s *state) updatePrincipal(b UpdatePrincipal) (*identity.Principal, *identi
 		return nil, err
 	}
 	row.DisplayName, row.Groups = b.Principal.DisplayName, b.Principal.Groups
+	if row.Link != nil { // policies read the groups of whichever address a session uses
+		for _, other := range s.people(row.ID)[1:] {
+			changed := *other
+			changed.Groups = row.Groups
+			s.putPrincipal(&changed)
+		}
+	}
 	return s.putPrincipal(row), nil
 }
 
@@ -64,7 +71,9 @@ func (s *state) setPrincipalStatus(b SetPrincipalStatus) (*PrincipalChange, *ide
 		return s.endPrincipalGeneration(row, b.Reason)
 	})
 	if err == nil && b.Status == identity.StatusActive {
-		s.forgetStop(principalPrefix + identity.PersonKey(b.ID))
+		for _, row := range s.people(b.ID) {
+			s.forgetStop(principalPrefix + identity.PersonKey(row.ID))
+		}
 	}
 	return change, err
 }
@@ -112,19 +121,27 @@ func (s *state) deletePrincipal(b DeletePrincipal) (*PrincipalChange, *identity.
 	}
 	done := &PrincipalChange{Principal: &rows[0].Principal}
 	for _, row := range rows {
-		last := row.Generation
-		done.Handles = append(done.Handles, s.endPrincipalGeneration(row, b.Reason)...)
-		s.rememberPrincipal(row, last, b.Reason)
-		s.principals.delete(row.ID)
-		s.bury(gonePrincipal, row.ID)
+		done.Handles = append(done.Handles, s.removePrincipal(row, b.Reason)...)
 	}
 	return done, nil
+}
+
+// removePrincipal deletes one row, given as a copy.
+func (s *state) removePrincipal(row *principalRow, reason string) []identity.Handle {
+	last := row.Generation
+	handles := s.endPrincipalGeneration(row, reason)
+	s.rememberPrincipal(row, last, reason)
+	s.unindexLink(row.Link)
+	s.principals.delete(row.ID)
+	s.bury(gonePrincipal, row.ID)
+	return handles
 }
 
 // endPrincipalGeneration is endGeneration for a principal.
 func (s *state) endPrincipalGeneration(row *principalRow, reason string) []identity.Handle {
 	h := row.Handle()
 	s.deny(reason, h)
+	s.endSignIns(EndSignIns{Principal: row.ID})
 	row.Generation = s.nextGeneration()
 	return []identity.Handle{h}
 }

@@ -45,6 +45,10 @@ func fills(b Body) bool {
 	switch b := b.(type) {
 	case SetAgentStatus:
 		return b.Status == identity.StatusActive
+	case LinkAccount, ResolveLink:
+		return true
+	case StartSignIn:
+		return b.Provider != ""
 	case SetPrincipalStatus:
 		return b.Status == identity.StatusActive
 	case CreateAgent, UpdateAgent, AddCredential, CreatePrincipal, UpdatePrincipal, CreateApplication, UpdateApplication, CreateDelegation,
@@ -81,7 +85,7 @@ func (s *state) beginRestore(b BeginRestore) *identity.Error {
 func (s *state) forgetImported() {
 	empty := newState(s.set)
 	s.seed = empty.seed
-	s.agents, s.principals = empty.agents, empty.principals
+	s.agents, s.principals, s.accounts = empty.agents, empty.principals, empty.accounts
 	s.applications, s.audiences, s.resources = empty.applications, empty.audiences, empty.resources
 	s.scopes, s.owners = empty.scopes, empty.owners
 	s.delegations, s.bars, s.gone = empty.delegations, empty.bars, nil

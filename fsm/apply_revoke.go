@@ -149,6 +149,7 @@ func (s *state) stopPrincipal(row *principalRow, generation uint64, replay bool,
 	if replay || ahead {
 		row.killed, row.killedAt = row.Generation, s.time
 	}
+	s.endSignIns(EndSignIns{Principal: row.ID})
 	s.putPrincipal(row)
 	return denied
 }

@@ -114,8 +114,12 @@ func (v *View) AgentReach(name string) Reach {
 // PrincipalReach counts what rests on a principal now.
 func (v *View) PrincipalReach(id string) Reach {
 	agents := make(map[unique.Handle[string]]struct{})
-	r := reachIn(v, treesOf(v).delegationsByPrincipal, v.recentByPrincipal, v.firstOf(id), func(d *record) bool { return identity.SamePerson(d.principal, id) },
-		func(d *record) { agents[d.agent] = struct{}{} })
+	var r Reach
+	for _, address := range v.addressesOf(id) {
+		part := reachIn(v, treesOf(v).delegationsByPrincipal, v.recentByPrincipal, v.firstOf(address), func(d *record) bool { return identity.SamePerson(d.principal, address) },
+			func(d *record) { agents[d.agent] = struct{}{} })
+		r.Delegations, r.Truncated = r.Delegations+part.Delegations, r.Truncated || part.Truncated
+	}
 	r.Agents = len(agents)
 	return r
 }

@@ -64,6 +64,8 @@ const (
 	TypeSetPrincipalStatus Type = 32
 	TypeKillPrincipal      Type = 33
 	TypeDeletePrincipal    Type = 34
+	TypeLinkAccount        Type = 35
+	TypeResolveLink        Type = 36
 	TypeCreateApplication  Type = 40
 	TypeUpdateApplication  Type = 41
 	TypeDeleteApplication  Type = 42
@@ -72,6 +74,8 @@ const (
 	TypeRevoke             Type = 60
 	TypeCreateAPIToken     Type = 70
 	TypeDeleteAPIToken     Type = 71
+	TypeStartSignIn        Type = 72
+	TypeEndSignIns         Type = 73
 	TypeCreateJoinToken    Type = 80
 	TypeAdmitMember        Type = 81
 	TypeUpdateMember       Type = 82
@@ -91,6 +95,7 @@ const (
 	TypeSetFormat          Type = 105
 	TypeTrustIssuer        Type = 120
 	TypeDistrustIssuer     Type = 121
+	TypeConfigureSignIn    Type = 122
 	TypePutPolicy          Type = 110
 	TypeSetPolicyMode      Type = 111
 	TypeDeletePolicy       Type = 112

@@ -52,14 +52,14 @@ func (b AddCredential) since() Format {
 }
 
 func (b CreateAPIToken) since() Format {
-	if len(b.APIToken.Applications) > 0 {
+	if len(b.APIToken.Applications) > 0 || len(b.APIToken.Approves) > 0 || b.APIToken.Person != "" {
 		return 2
 	}
 	return FirstFormat
 }
 
 func (b TrustIssuer) since() Format {
-	if b.Issuer.IdentityGrants {
+	if b.Issuer.IdentityGrants || b.Issuer.SignIn != nil {
 		return 2
 	}
 	return FirstFormat

@@ -62,6 +62,9 @@ func (s *state) endLeaked(id, reason string) (denied []identity.Handle) {
 	for _, issuer := range list[identity.TrustedIssuer](s.rows(), tableIssuers, "", maxRows) {
 		if ended[issuer.By] {
 			s.remove(tableIssuers, issuer)
+			s.endProviderSignIns(issuer.ID)
+		} else if issuer.SignIn != nil && ended[issuer.SignIn.By] { // its table of roles may admit the attacker
+			s.putSignInSettings(*issuer, nil)
 		}
 	}
 	// One walk serves all leaked tokens, so one that is under way begins anew.

@@ -10,8 +10,62 @@ import (
 // A person has one row, whichever way their address is spelled. Clusters of the first format have made one for each
 // spelling. These rows keep their ids, which tokens and delegations name, and whatever stops one of them stops all.
 
-// peopleIn returns the rows of one person: first the one with exactly this id, then the others by their ids.
-func peopleIn(principals face[*principalRow], id string) (rows []*principalRow) {
+// peopleIn returns the rows of one person: the spellings of this id, then those of the linked addresses.
+func peopleIn(principals face[*principalRow], id string) []*principalRow {
+	rows := spellingsIn(principals, id)
+	if l := linkOf(rows); l != nil {
+		for _, address := range l.Addresses {
+			if !identity.SamePerson(address, id) {
+				rows = append(rows, spellingsIn(principals, address)...)
+			}
+		}
+	}
+	return rows
+}
+
+// PersonOf returns a key that is the same for every spelling and address of a person: their first address, in lower case.
+func (v *View) PersonOf(principal string) string { return personIn(v.principalsByID, principal) }
+
+// SamePerson reports whether two ids are spellings or addresses of one person.
+func (v *View) SamePerson(a, b string) bool { return v.PersonOf(a) == v.PersonOf(b) }
+
+func (s *state) personOf(principal string) string {
+	return personIn(s.principals.byName.face(), principal)
+}
+
+// personIn does not allocate for an id in lower case.
+func personIn(principals face[*principalRow], id string) string {
+	if id == "" {
+		return ""
+	}
+	hash := hashName(principals.seed, id)
+	for _, item := range principals.root.list(hash) {
+		if item.hash == hash && item.row.Link != nil && len(item.row.Link.Addresses) > 0 && strings.EqualFold(item.row.ID, id) {
+			return item.row.Link.Addresses[0]
+		}
+	}
+	return identity.PersonKey(id)
+}
+
+// addressesOf returns one spelling of each address of a person.
+func (v *View) addressesOf(id string) []string {
+	if l := linkOf(spellingsIn(v.principalsByID, id)); l != nil && len(l.Addresses) > 1 {
+		return l.Addresses
+	}
+	return []string{id}
+}
+
+func allActive(person []*principalRow) *identity.Error {
+	for _, row := range person {
+		if row.Status != identity.StatusActive {
+			return principalStopped(row)
+		}
+	}
+	return nil
+}
+
+// spellingsIn returns the rows of one address: first the one with exactly this id, then the others by their ids.
+func spellingsIn(principals face[*principalRow], id string) (rows []*principalRow) {
 	hash := hashName(principals.seed, id)
 	for _, item := range principals.root.list(hash) {
 		if item.hash == hash && identity.SamePerson(item.row.ID, id) {
@@ -63,7 +117,7 @@ func (s *state) people(id string) []*principalRow {
 
 // mayActFor refuses where another row of the person is stopped, or has withdrawn consent to the agent.
 func (v *View) mayActFor(row *principalRow, agent string) *identity.Error {
-	for _, other := range peopleIn(v.principalsByID, row.ID) {
+	for _, other := range spellingsIn(v.principalsByID, row.ID) {
 		switch {
 		case other == row:
 		case other.Status != identity.StatusActive:

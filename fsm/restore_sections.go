@@ -305,6 +305,7 @@ func (l *loader) file(f *frame) error {
 	}
 	for _, row := range f.principals {
 		s.principals.tree.load(named[*principalRow]{row.ID, row})
+		s.indexLink(row.Link)
 	}
 	for i := range f.delegations {
 		item := &f.delegations[i]

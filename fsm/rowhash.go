@@ -63,7 +63,7 @@ func hashBar(b bar) uint64 {
 func hashPrincipal(n named[*principalRow]) uint64 {
 	p := n.value
 	return hashFields(p.born, p.killed, uint64(p.killedAt), hashBool(p.recalls), hashText(p.ID), hashText(p.DisplayName),
-		hashTexts(p.Groups), hashText(p.Status), p.Generation, uint64(p.Created), uint64(p.Updated), p.Revision)
+		hashTexts(p.Groups), hashText(p.Status), p.Generation, uint64(p.Created), uint64(p.Updated), p.Revision, hashRow(p.Link))
 }
 
 func hashAgent(n named[*agentRow]) uint64 {

@@ -54,7 +54,8 @@ func sizeOfValue(v any) int {
 	case *DelegationChange:
 		return sizeOfDelegation(v.Delegation) + sizeOfList(v.Handles)
 	case *identity.APIToken:
-		return objectSize + len(v.ID) + len(v.Name) + len(v.Hash) + len(v.By) + sizeOfList(v.Roles) + sizeOfList(v.Agents) + sizeOfList(v.Applications)
+		return objectSize + len(v.ID) + len(v.Name) + len(v.Hash) + len(v.By) + sizeOfList(v.Roles) + sizeOfList(v.Agents) + sizeOfList(v.Applications) +
+			len(v.Person) + sizeOfLimits(v.Approves...)
 	case *identity.JoinToken:
 		return objectSize + len(v.ID) + len(v.Hash) + len(v.By) + len(v.UsedBy)
 	case *identity.Member:
@@ -65,7 +66,8 @@ func sizeOfValue(v any) int {
 	case *identity.Settings:
 		return objectSize + len(v.ClusterID) + len(v.Issuer) + len(v.SigningAlg) + sizeOfList(v.ExternalURLs) + sizeOfList(v.GossipKeys)
 	case *identity.TrustedIssuer:
-		return objectSize + len(v.ID) + len(v.Issuer) + len(v.Principal) + len(v.Keys) + len(v.KeysURI) + len(v.By) + sizeOfList(v.Clients) + sizeOfList(v.Domains)
+		return objectSize + len(v.ID) + len(v.Issuer) + len(v.Principal) + len(v.Keys) + len(v.KeysURI) + len(v.By) + sizeOfList(v.Clients) + sizeOfList(v.Domains) +
+			sizeOfSignInSettings(v.SignIn)
 	case *identity.Policy:
 		return objectSize + len(v.ID) + len(v.Description) + len(v.Text) + len(v.Mode) + len(v.By)
 	case *identity.Approval:
@@ -98,7 +100,38 @@ func sizeOfPrincipal(p *identity.Principal) int {
 	if p == nil {
 		return 0
 	}
-	return objectSize + len(p.ID) + len(p.DisplayName) + len(p.Status) + sizeOfList(p.Groups)
+	return objectSize + len(p.ID) + len(p.DisplayName) + len(p.Status) + sizeOfList(p.Groups) + sizeOfLink(p.Link)
+}
+
+func sizeOfLink(l *identity.Link) int {
+	if l == nil {
+		return 0
+	}
+	n := sizeOfList(l.Addresses)
+	for _, a := range []*identity.Account{&l.Account, l.Waiting} {
+		if a != nil {
+			n += objectSize + len(a.Issuer) + len(a.Subject) + len(a.Address) + sizeOfList(a.Groups)
+		}
+	}
+	return n
+}
+
+func sizeOfSignInSettings(s *identity.SignInSettings) int {
+	if s == nil {
+		return 0
+	}
+	n := objectSize + len(s.Name) + len(s.ClientID) + len(s.ClientSecret) + len(s.Scopes) + len(s.GroupsClaim) + len(s.By)
+	for _, row := range s.Roles {
+		n += len(row.Group) + sizeOfList(row.Roles) + sizeOfLimits(row.Approves)
+	}
+	return n
+}
+
+func sizeOfLimits(limits ...identity.ApproverLimit) (n int) {
+	for _, l := range limits {
+		n += partSize + sizeOfList(l.OwnerGroups) + sizeOfList(l.Applications)
+	}
+	return n
 }
 
 func sizeOfDelegation(d *identity.Delegation) int {

@@ -57,6 +57,7 @@ const (
 	sectionPolicies
 	sectionApprovals
 	sectionGateways
+	sectionSignIns
 )
 
 // wireMeta is all of the state that is not in a table.

@@ -89,6 +89,7 @@ type state struct {
 
 	agents       *rows[*agentRow]
 	principals   *rows[*principalRow]
+	accounts     *tree[named[string]] // the latest address of each linked account
 	applications *tree[named[*identity.Application]]
 	audiences    *tree[named[*identity.Application]] // by audience URI
 	resources    *tree[named[*identity.Application]] // by the key of the audience
@@ -138,6 +139,7 @@ func newState(set *revocation.Set) *state {
 		},
 		agents:     newRows(seed, (*agentRow).key),
 		principals: newRows(seed, func(r *principalRow) string { return r.ID }),
+		accounts:   newNamed[string](),
 
 		applications: newTable[identity.Application](), audiences: newNamed[*identity.Application](), resources: newNamed[*identity.Application](),
 		scopes: newNamed[*identity.Application](), owners: newNamed[Owner](), policies: newTable[identity.Policy](),
@@ -163,7 +165,7 @@ func (s *state) view() *View {
 	return &View{
 		trees: &viewTrees{
 			agents: s.agents.freeze(), principals: s.principals.freeze(), applications: s.applications.freeze(),
-			audiences: s.audiences.freeze(), resources: s.resources.freeze(), scopes: s.scopes.freeze(),
+			audiences: s.audiences.freeze(), resources: s.resources.freeze(), scopes: s.scopes.freeze(), accounts: s.accounts.freeze(),
 			owners: s.owners.freeze(), delegations: s.delegations.byID.freeze(), delegationsByAgent: s.delegations.byAgent.freeze(),
 			delegationsByPrincipal: s.delegations.byPrincipal.freeze(), bars: s.bars.freeze(), revocations: s.revocations.freeze(),
 			policies: s.policies.freeze(), approvals: s.approvals.freeze(), approvalsByBinding: s.approvalsByBinding.freeze(),

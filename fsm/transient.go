@@ -11,6 +11,7 @@ import (
 func transientTables() []transientTable {
 	return []transientTable{
 		transient(tableGateways, sectionGateways, func(g *Gateway) string { return g.Instance }, (*Gateway).purgeAt),
+		signInTable(),
 	}
 }
 

@@ -62,6 +62,7 @@ type View struct {
 type viewTrees struct {
 	agents                 *btree.BTreeG[named[*agentRow]]
 	principals             *btree.BTreeG[named[*principalRow]]
+	accounts               *btree.BTreeG[named[string]]
 	applications           *btree.BTreeG[named[*identity.Application]]
 	audiences              *btree.BTreeG[named[*identity.Application]]
 	resources              *btree.BTreeG[named[*identity.Application]]

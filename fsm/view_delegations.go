@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"unique"
 
 	"github.com/deputy-id/deputy/identity"
@@ -102,11 +103,34 @@ func (v *View) walk(f DelegationFilter, after string, visit func(*record, *princ
 	}
 	switch {
 	case f.Principal != "":
-		ascend(treesOf(v).delegationsByPrincipal, v.recentByPrincipal, v.atID(f.Principal, pivot), func(r *record) bool { return identity.SamePerson(r.principal, f.Principal) }, look)
+		v.ascendPerson(v.addressesOf(f.Principal), pivot, look)
 	case f.Agent != "":
 		ascend(treesOf(v).delegationsByAgent, v.recentByAgent, v.atID(f.Agent, pivot), func(r *record) bool { return r.agent == agent }, look)
 	default:
 		treesOf(v).delegations.Ascend(pivot, look)
+	}
+}
+
+// ascendPerson merges the records of a person's addresses in the order of their ids.
+func (v *View) ascendPerson(addresses []string, pivot *record, visit func(*record) bool) {
+	if len(addresses) == 1 {
+		within := func(r *record) bool { return identity.SamePerson(r.principal, addresses[0]) }
+		ascend(treesOf(v).delegationsByPrincipal, v.recentByPrincipal, v.atID(addresses[0], pivot), within, visit)
+		return
+	}
+	next, stop := iter.Pull(func(yield func(*record) bool) { v.ascendPerson(addresses[1:], pivot, yield) })
+	defer stop()
+	other, more := next()
+	wanted := true
+	v.ascendPerson(addresses[:1], pivot, func(r *record) bool {
+		for ; wanted && more && byIDOrder(other, r) < 0; other, more = next() {
+			wanted = visit(other)
+		}
+		wanted = wanted && visit(r)
+		return wanted
+	})
+	for ; wanted && more; other, more = next() {
+		wanted = visit(other)
 	}
 }
 
@@ -133,6 +157,26 @@ func (v *View) ActiveDelegation(agent, principal string, scopes identity.Scopes,
 
 // ActiveDelegationOf is ActiveDelegation with those among them that a trusted issuer has lent, by its id.
 func (v *View) ActiveDelegationOf(issuer, agent, principal string, scopes identity.Scopes, now identity.Instant) (Lent, *identity.Error) {
+	lent, err := v.activeAtAddress(issuer, agent, principal, scopes, now)
+	if err == nil || lent.Principal == nil || lent.Principal.Link == nil || lent.Principal.Status != identity.StatusActive {
+		return lent, err
+	}
+	for _, address := range lent.Principal.Link.Addresses {
+		if identity.SamePerson(address, principal) {
+			continue
+		}
+		switch other, refusal := v.activeAtAddress(issuer, agent, address, scopes, now); {
+		case refusal == nil:
+			return other, nil
+		case refusal.Code == identity.CodeDelegationWithdrawn:
+			err = refusal
+		}
+	}
+	return lent, err
+}
+
+// activeAtAddress is ActiveDelegationOf for one of a person's addresses.
+func (v *View) activeAtAddress(issuer, agent, principal string, scopes identity.Scopes, now identity.Instant) (Lent, *identity.Error) {
 	a, p, between, several := v.findPair(agent, principal)
 	if several {
 		a, p, between = v.findSpelled(a, p, agent, principal)

@@ -61,7 +61,7 @@ func (v *View) MadeBy(token *identity.APIToken, inTurn bool, caller string, now 
 		made.Approvals.add(a.ID)
 	}
 	for _, i := range v.TrustedIssuers("", maxRows) {
-		if is(i.By) {
+		if is(i.By) || i.SignIn != nil && is(i.SignIn.By) {
 			made.Issuers.add(i.ID)
 		}
 	}

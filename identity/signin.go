@@ -91,16 +91,11 @@ func PersonRoles() []Role {
 	return []Role{RoleAdmin, RoleOperator, RoleProvisioner, RoleApprover, RoleAuditor}
 }
 
-func (v *violations) requiredText(pointer, text string, most int) {
-	v.required(pointer, text)
-	v.text(pointer, text, most)
-}
-
 func (v *violations) signIn(s *SignInSettings) {
-	v.requiredText("/sign_in/name", s.Name, MaxDomainLength)
-	v.requiredText("/sign_in/client_id", s.ClientID, MaxClientIDLength)
+	v.required("/sign_in/name", s.Name)
+	v.required("/sign_in/client_id", s.ClientID)
 	v.text("/sign_in/client_secret", s.ClientSecret, maxClientSecret)
-	v.requiredText("/sign_in/groups_claim", s.GroupsClaim, MaxAudienceLength)
+	v.required("/sign_in/groups_claim", s.GroupsClaim)
 	v.scopes("/sign_in/scopes", s.Scopes)
 	if !s.Scopes.Contains("openid") {
 		v.add("/sign_in/scopes", "lacks openid, so the provider would send no ID token")
@@ -111,7 +106,7 @@ func (v *violations) signIn(s *SignInSettings) {
 	}
 	for i, row := range s.Roles {
 		pointer := fmt.Sprintf("/sign_in/roles/%d", i)
-		v.requiredText(pointer+"/group", row.Group, MaxProviderGroupLength)
+		v.required(pointer+"/group", row.Group)
 		if len(row.Roles) == 0 || slices.ContainsFunc(row.Roles, func(r Role) bool { return !slices.Contains(PersonRoles(), r) }) {
 			v.add(pointer+"/roles", "must name one or more of %v", PersonRoles())
 		}

@@ -140,7 +140,7 @@ func isUrgent(b fsm.Body) bool {
 	case fsm.DecideApproval:
 		return !b.Approve
 	case fsm.Revoke, fsm.KillAgent, fsm.KillPrincipal, fsm.WithdrawDelegation,
-		fsm.DeleteAgent, fsm.DeletePrincipal, fsm.DeleteApplication, fsm.DeleteAPIToken, fsm.RemoveCredential,
+		fsm.DeleteAgent, fsm.DeletePrincipal, fsm.DeleteApplication, fsm.DeleteAPIToken, fsm.EndSignIns, fsm.RemoveCredential,
 		fsm.Tick, fsm.Purge, fsm.DeregisterGateway, fsm.ForgetGateway,
 		fsm.BarMember, fsm.RemoveMember, fsm.DrainMember, fsm.UpdateMember,
 		fsm.PublishKey, fsm.RetireKey, fsm.RotateKey, fsm.RotateGossip, fsm.Recover:

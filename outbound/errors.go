@@ -41,6 +41,7 @@ type Error struct {
 	RetryAfter time.Duration // what the answer asked for, at most maxRetryAfter; 0: nothing
 	Detail     string        // more words, where the kind needs some
 	Err        error         // an *AddressError, a *net.DNSError, an error of package tls …; may be nil
+	OAuth      string        // the error code of RFC 6749 section 5.2, if the response has one
 }
 
 // maxDetail bounds the text of one error: a certificate may list a hundred names.

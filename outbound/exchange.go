@@ -30,9 +30,14 @@ type Response struct {
 
 // GetJSON fetches a JSON document. Any error is an *Error.
 func (c *Client) GetJSON(ctx context.Context, rawURL string) (*Response, error) {
+	return c.exchangeJSON(ctx, http.MethodGet, rawURL, nil, http.Header{})
+}
+
+func (c *Client) exchangeJSON(ctx context.Context, method, rawURL string, request []byte, header http.Header) (*Response, error) {
+	header.Set("Accept", "application/json")
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
-	answer, failure := c.send(ctx, http.MethodGet, rawURL, nil, http.Header{"Accept": {"application/json"}})
+	answer, failure := c.send(ctx, method, rawURL, request, header)
 	if failure != nil {
 		return nil, failure
 	}
@@ -107,9 +112,8 @@ func (c *Client) send(ctx context.Context, method, rawURL string, body []byte, h
 	if answer.StatusCode/100 == 2 {
 		return answer, nil
 	}
-	_, _ = io.CopyN(io.Discard, answer.Body, drained)
+	failure = &Error{Kind: KindStatus, Host: host, Status: answer.StatusCode, OAuth: oauthErrorIn(answer.Body)}
 	_ = answer.Body.Close()
-	failure = &Error{Kind: KindStatus, Host: host, Status: answer.StatusCode}
 	if answer.StatusCode/100 == 3 {
 		failure.Kind = KindRedirect
 	}

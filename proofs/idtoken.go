@@ -46,6 +46,8 @@ type IDToken struct {
 	IssuedAt        identity.Instant
 	Expires         identity.Instant
 	Key             *Key // that signed it
+
+	payload string
 }
 
 // VerifiedEmail returns the address that the issuer has verified, or an *Error.
@@ -201,7 +203,7 @@ func (r *IDTokenRules) Verify(token []byte, now identity.Instant, keys *Keys) (*
 	return &IDToken{
 		Issuer: c.issuer, Subject: c.subject, Email: c.email, EmailVerified: c.verified && c.email != "",
 		Audience: slices.Clone(c.audiences[:c.audience]), AuthorizedParty: c.azp, Nonce: c.nonce, JTI: c.jti,
-		MayAct: c.mayAct, IssuedAt: instant(c.issuedAt), Expires: instant(c.expires), Key: key,
+		MayAct: c.mayAct, IssuedAt: instant(c.issuedAt), Expires: instant(c.expires), Key: key, payload: t.payload,
 	}, nil
 }
 

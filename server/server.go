@@ -54,6 +54,9 @@ type Options struct {
 	// good; see docs/operations.md for what that risks.
 	RecoverQuorum bool
 
+	// DemoSignIn lets any local user sign in as an admin. It has no configuration key, so that no deployment enables it by mistake.
+	DemoSignIn bool
+
 	FreeBytes func(path string) (uint64, error) // of a file system; nil: as the kernel says
 }
 
@@ -138,7 +141,7 @@ func New(o Options) (_ *Server, err error) {
 	if err := s.openNode(o); err != nil {
 		return nil, err
 	}
-	if err := s.openAPI(); err != nil {
+	if err := s.openAPI(o); err != nil {
 		return nil, errors.Join(err, s.node.CloseAudit(), s.node.Cluster().Stop(context.Background()))
 	}
 	return s, nil
@@ -197,9 +200,9 @@ func (s *Server) openNode(o Options) error {
 	return err
 }
 
-func (s *Server) openAPI() (err error) {
+func (s *Server) openAPI(o Options) (err error) {
 	s.api, err = api.New(s.node.WithPorts(api.Options{
-		Policy: policy.NewEngine(), RemoteKeys: s.remoteKeys, Clock: s.clock,
+		Policy: policy.NewEngine(), RemoteKeys: s.remoteKeys, Providers: s.outbound, DemoSignIn: o.DemoSignIn, Clock: s.clock,
 		Introspections:    api.Introspections(s.config.Audit.Introspections),
 		UnrecordedAnswers: s.config.Audit.Full == string(audit.FullDropAndCount),
 		Logger:            s.logger, Registerer: s.registry, Version: s.version,

@@ -36,7 +36,26 @@ func (a *handlers) apiTokenRoutes() []api.Route {
 }
 
 func showAPIToken(t *identity.APIToken) wire.APIToken {
-	return wire.APIToken{ID: t.ID, Name: t.Name, Roles: api.NonNil(t.Roles), Agents: t.Agents, Applications: t.Applications, CreatedAt: t.Created, CreatedBy: t.By, ExpiresAt: t.Expires}
+	answer := wire.APIToken{
+		ID: t.ID, Name: t.Name, Roles: api.NonNil(t.Roles), Agents: t.Agents, Applications: t.Applications,
+		CreatedAt: t.Created, CreatedBy: t.By, Person: t.Person, ExpiresAt: t.Expires,
+	}
+	if len(t.Approves) > 0 {
+		answer.Approves = new(wire.ApproverLimit(t.Approves[0]))
+	}
+	return answer
+}
+
+// approverLimitOf refuses an empty object, which would look like a limit and allow everything.
+func approverLimitOf(pointer string, given *wire.ApproverLimit) (l identity.ApproverLimit, _ error) {
+	if given == nil {
+		return l, nil
+	}
+	l.OwnerGroups, l.Applications = sortedSet(given.OwnerGroups), sortedSet(given.Applications)
+	if l.IsZero() {
+		return l, api.InvalidField(pointer, "is empty; name owner groups or applications, or omit it for no limit")
+	}
+	return l, nil
 }
 
 func (a *handlers) createAPIToken(c *api.Call) error {
@@ -49,6 +68,14 @@ func (a *handlers) createAPIToken(c *api.Call) error {
 	token := identity.APIToken{
 		ID: c.NewID(identity.PrefixAPIToken), Name: request.Name, Hash: hash[:], Roles: request.Roles,
 		Agents: sortedSet(request.Agents), Applications: sortedSet(request.Applications), Created: c.Now(), Expires: request.ExpiresAt,
+		Person: c.Caller().Person(),
+	}
+	limit, err := approverLimitOf("/approves", request.Approves)
+	if err != nil {
+		return err
+	}
+	if !limit.IsZero() {
+		token.Approves = []identity.ApproverLimit{limit}
 	}
 	if err := token.Validate(); err != nil {
 		return err

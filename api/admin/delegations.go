@@ -219,7 +219,7 @@ func findMine(c *api.Call) (*identity.Delegation, error) {
 		return nil, err
 	}
 	delegation, ok := c.View().Delegation(id)
-	if !ok || !identity.SamePerson(delegation.Principal, c.Caller().User.Principal) {
+	if !ok || !c.View().SamePerson(delegation.Principal, c.Caller().User.Principal) {
 		return nil, api.NotFound("delegation", id)
 	}
 	return delegation, nil

@@ -57,8 +57,30 @@ func principalOf(r *wire.PrincipalRequest, now identity.Instant) identity.Princi
 func showPrincipal(p *identity.Principal) wire.Principal {
 	return wire.Principal{
 		ID: p.ID, DisplayName: p.DisplayName, Groups: api.NonNil(p.Groups), Status: p.Status, Handle: p.Handle(),
-		CreatedAt: p.Created, UpdatedAt: p.Updated, Revision: p.Revision,
+		CreatedAt: p.Created, UpdatedAt: p.Updated, Revision: p.Revision, Link: showLink(p.Link),
 	}
+}
+
+func showLink(l *identity.Link) *wire.Link {
+	if l == nil {
+		return nil
+	}
+	return &wire.Link{Account: wire.Account(l.Account), Addresses: l.Addresses, Waiting: (*wire.Account)(l.Waiting)}
+}
+
+func resolveLink(c *api.Call, p *identity.Principal) error {
+	var request wire.LinkResolution
+	if err := c.Body(&request); err != nil {
+		return err
+	}
+	if d := request.Decision; d != fsm.LinkSamePerson && d != fsm.LinkNewPerson && d != fsm.LinkReject {
+		return api.InvalidField("/decision", "is %.40q; it must be %s, %s or %s", d, fsm.LinkSamePerson, fsm.LinkNewPerson, fsm.LinkReject)
+	}
+	change, _, err := api.Propose[*fsm.PrincipalChange](c, fsm.ResolveLink{Principal: p.ID, Subject: request.Subject, Decision: request.Decision})
+	if err != nil {
+		return err
+	}
+	return principals.respond(c, change.Principal)
 }
 
 func (a *handlers) createPrincipal(c *api.Call) error {

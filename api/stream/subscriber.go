@@ -11,6 +11,8 @@ type subscriber struct {
 	name       string
 	credential identity.Handle
 	expires    identity.Instant // of the credential; zero: never
+	signIn     string
+	roles      []identity.Role // of the sign-in when the stream began
 }
 
 // subscriberOf is that of the caller as it was found.
@@ -19,6 +21,9 @@ func subscriberOf(c *api.Call) subscriber {
 	switch {
 	case c.Caller().Token != nil:
 		s.kind, s.expires = "token", c.Caller().Token.Expires
+		if in := c.Caller().SignIn; in != nil {
+			s.signIn, s.roles = in.ID, c.Caller().Token.Roles
+		}
 	case c.Caller().Application != nil:
 		s.kind = "application"
 		for i := range c.Caller().Application.Credentials {
@@ -33,5 +38,6 @@ func subscriberOf(c *api.Call) subscriber {
 // mayFollow reports whether the caller would still be let in: what proves them is neither revoked, as it is when it or its
 // owner is deleted, nor expired.
 func (a *handlers) mayFollow(s subscriber) bool {
-	return !a.Revocations.Revoked(s.credential) && (s.expires.IsZero() || a.Now() < s.expires)
+	return !a.Revocations.Revoked(s.credential) && (s.expires.IsZero() || a.Now() < s.expires) &&
+		(s.signIn == "" || a.SignInHolds(s.signIn, s.roles))
 }

@@ -32,6 +32,7 @@ type AuditRecord struct {
 	Action        string   `json:"action,omitempty" doc:"the route's operationId, or what a tool was asked to do"`
 	AgentType     string   `json:"agent_type,omitempty"`
 	Credential    string   `json:"credential,omitempty" doc:"the credential that authenticated the caller"`
+	Person        string   `json:"person,omitempty" doc:"the person who signed in, or who created the API token"`
 	Application   string   `json:"application,omitempty" doc:"the application that sent the request or event"`
 	Audience      []string `json:"audience,omitempty"`
 	Target        string   `json:"target,omitempty" doc:"the object of the action; for a sub-agent, the parent session"`

@@ -150,7 +150,7 @@ func chainText(r *wire.AuditRecord) string {
 	for _, link := range r.Chain {
 		links = append(links, link.User+link.Agent)
 	}
-	return cmp.Or(strings.Join(links, " → "), r.Agent, r.Principal, r.Application, r.Credential, r.SourceIP)
+	return cmp.Or(strings.Join(links, " → "), r.Agent, r.Principal, r.Person, r.Application, r.Credential, r.SourceIP)
 }
 
 // whatText shows what was done, to what.

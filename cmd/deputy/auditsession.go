@@ -51,7 +51,7 @@ func stopperText(in *input, stop *wire.AuditRecord) string {
 			}
 		}
 	}
-	return cmp.Or(stop.Credential, chainText(stop))
+	return cmp.Or(stop.Person, stop.Credential, chainText(stop))
 }
 
 func startsSession(r wire.AuditRecord) bool {

@@ -24,6 +24,7 @@ type serverFlags struct {
 
 	recoverQuorum bool
 	yes           bool
+	demoSignIn    bool
 }
 
 func (a *app) serverCommand() *cobra.Command {
@@ -80,6 +81,8 @@ and use the flag for one start only.`,
 	flags.BoolVar(&f.recoverQuorum, "recover-quorum", false, "continue as the only node after a majority is permanently lost")
 	flags.BoolVar(&f.yes, "yes", false, "confirm --recover-quorum")
 	flags.StringVar(&f.listen, "listen", "", "with --dev: the public address (default 127.0.0.1:8401)")
+	flags.BoolVar(&f.demoSignIn, "demo-sign-in", false, "let any local user sign in as one of the demo's people")
+	flags.Lookup("demo-sign-in").Hidden = true
 	mustComplete(cmd.MarkFlagFilename("config", "yaml", "yml"))
 	return cmd
 }
@@ -123,7 +126,7 @@ func (a *app) serve(ctx context.Context, f *serverFlags) error {
 	if err != nil {
 		return err
 	}
-	options.Version = version()
+	options.Version, options.DemoSignIn = version(), f.demoSignIn
 	hangups, ignore := catchHangups()
 	defer ignore()
 	node, err := server.New(options)

@@ -1,6 +1,7 @@
 package cedar
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -129,7 +130,7 @@ func (f *facts) userID() string {
 	if f.User == nil {
 		return ""
 	}
-	return f.User.ID
+	return cmp.Or(f.assumedAddress, f.User.ID)
 }
 
 func (f *facts) maxHops() int64 {
@@ -182,7 +183,7 @@ func (f *facts) isIn(t, parent types.EntityType, id string) bool {
 	case t == typeTool && parent == typeApplication:
 		return f.application.Name == id
 	}
-	return f.parentsOf(t, parent).contains(id)
+	return f.parentsOf(t, parent).contains(id) || parent == typeGroup && slices.Contains(f.providerGroups(t), id)
 }
 
 // facts are the Facts of one request, and the state of their evaluation. They contain at most one entity of each type.
@@ -200,6 +201,10 @@ type facts struct {
 
 	needs *needs      // the attributes that cedar-go reads; nil: all
 	cedar *cedarFacts // nil until a policy needs cedar-go
+
+	assumedAddress string // see linked.go
+	assumedGroups  []string
+	assumedSpace   [maxAssumedGroups]string
 }
 
 // noApplication is the application of a request that has none.

@@ -34,6 +34,7 @@ type statement struct {
 	compiled          *cedargo.Policy // the same as Cedar evaluates it
 	arguments         argumentTypes
 	reach             reach
+	mentions          mentions
 	approval          bool
 	selfApproval      bool
 	description, hint string
@@ -96,6 +97,7 @@ func parse(p *identity.Policy) (statements []*statement, err error) {
 	}
 	for _, s := range statements {
 		s.comparePeople()
+		s.mentions = mentionsOf(s.clauses())
 		s.reach = reachOfAll(s.clauses()...)
 	}
 	return statements, nil

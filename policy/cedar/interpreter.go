@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	cedargo "github.com/cedar-policy/cedar-go"
 	"github.com/cedar-policy/cedar-go/types"
@@ -79,7 +80,7 @@ func (c *cedarFacts) entity(t types.EntityType) types.Entity {
 	f := c.facts
 	e := types.Entity{UID: f.uid(t), Attributes: recordOf(f, c.needs.entities[t])}
 	var parents []types.EntityUID
-	for _, group := range f.parentsOf(t, typeGroup).list {
+	for _, group := range append(slices.Clip(f.parentsOf(t, typeGroup).list), f.providerGroups(t)...) {
 		parents = append(parents, cedargo.NewEntityUID(typeGroup, types.String(group)))
 	}
 	if t == typeTool {

@@ -170,7 +170,7 @@ func (r *rule) ask(f *facts, applications []*identity.Application) (forbids bool
 	return false, nil, nil
 }
 
-func (r *rule) once(f *facts) (forbids bool, err error) {
+func (r *rule) decide(f *facts) (forbids bool, err error) {
 	if r.arguments != nil {
 		if err := r.checkArguments(f); err != nil {
 			return true, err
