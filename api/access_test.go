@@ -124,6 +124,8 @@ func (c *callers) request(r *Route) (path string, body any, owned bool) {
 	case "consumeApproval":
 		asked := c.approval()
 		id, body = asked.ID, wire.ApprovalUse{Binding: asked.Binding}
+	case "revokeMyAgent":
+		id = "inbox-assistant"
 	case "withdrawMyDelegation":
 		id = c.delegation.ID
 	default:

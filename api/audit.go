@@ -46,6 +46,7 @@ type auditDraft struct {
 
 	statement string // the reason that the body gives, where the handler has read it
 	stated    bool
+	pairUser  string // the agent in the path is stopped only for this principal
 
 	ticket audit.Ticket
 	queued bool // the record of a grant is on its way
@@ -58,6 +59,9 @@ type auditDraft struct {
 
 // SetReason takes over the reason that a body gives for a change, which need not be looked for in it again.
 func (to *auditDraft) SetReason(reason string) { to.statement, to.stated = reason, true }
+
+// SetPair records that the request stops the agent in its path only for one principal.
+func (to *auditDraft) SetPair(principal string) { to.pairUser = principal }
 
 // mayChange refuses a change whose record could not be written. What stops something is made in any case.
 func (a *API) mayChange(c *Call) error {

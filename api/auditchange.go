@@ -35,6 +35,9 @@ func (c *Call) fillApproval(r *audit.Record) {
 	}
 }
 
+// DryRunDetail begins the detail of a dry run's record.
+const DryRunDetail = "dry run, nothing was changed;"
+
 // fillChange fills in what was changed, and how that went.
 func (c *Call) fillChange(r *audit.Record) {
 	if c.caller.Agent != nil {
@@ -42,6 +45,10 @@ func (c *Call) fillChange(r *audit.Record) {
 	}
 	c.Audit.FillClaims(r, c.Audit.Claims)
 	r.Target = c.targetOfChange()
+	if user := c.Audit.pairUser; user != "" {
+		r.Agent, _ = c.Param("id")
+		r.Principal, r.Target = user, "agents/"+r.Agent+"/principals/"+user
+	}
 	r.Index = c.outcome.index
 	handles := c.Audit.handles
 	if len(c.outcome.handles) > 0 {
@@ -62,7 +69,7 @@ func (c *Call) fillChange(r *audit.Record) {
 		r.Detail = strings.TrimSpace("kept until a majority is back; " + r.Detail)
 	}
 	if dry, _ := c.Flag("dry_run"); dry {
-		r.Detail = strings.TrimSpace("dry run, nothing was changed; " + r.Detail)
+		r.Detail = strings.TrimSpace(DryRunDetail + " " + r.Detail)
 	}
 }
 

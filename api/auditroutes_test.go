@@ -155,6 +155,9 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	s.tells("withdrawMyDelegation", "DELETE", v1+"/me/delegations/"+s.delegation.ID, nil, one("revoke withdrawMyDelegation allowed me/delegations/dlg_*"), bearer(s.issuer.idToken(s.g, "user@company.com", nil)))
 	s.tells("grantMyDelegation", "POST", v1+"/me/delegations", wire.ConsentRequest{AgentID: "inbox-assistant", Scopes: "gmail.read", Duration: 60},
 		one("admin grantMyDelegation allowed delegations/dlg_*"), bearer(s.issuer.idToken(s.g, "user@company.com", nil)))
+	const pair = "agents/inbox-assistant/principals/user@company.com"
+	s.tells("revokeMyAgent", "POST", v1+"/me/agents/inbox-assistant/revoke", nil, one("revoke revokeMyAgent allowed "+pair), bearer(s.issuer.idToken(s.g, "user@company.com", nil)))
+	write("activatePair", "POST", "/"+pair+"/activate", nil, "admin activatePair allowed "+pair)
 	write("revokePrincipal", "POST", "/principals/ann@company.com/revoke", nil, "revoke revokePrincipal allowed principals/ann@company.com")
 	write("deletePrincipal", "DELETE", "/principals/ann@company.com", nil, "revoke deletePrincipal allowed principals/ann@company.com")
 	write("revokeAgent", "POST", "/agents/support-triage-agent/revoke", nil, "revoke revokeAgent allowed agents/support-triage-agent")

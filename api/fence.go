@@ -8,6 +8,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/cluster"
+	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 )
 
@@ -101,10 +102,18 @@ func (a *API) reportFence(to *wire.Stop, f Fence, err error) {
 			to.Nodes = append(to.Nodes, wire.FencedNode{ID: m.ID, State: wire.NodeWaiting})
 		}
 	}
-	if !to.Fenced {
-		return
+	if to.Fenced {
+		SetFenceLimits(to, view, a.Clock())
 	}
-	now := a.Clock()
+}
+
+// UnknownFence is a fence whose progress this node cannot report.
+func UnknownFence(code, detail string) wire.Fence {
+	return wire.Fence{Unknown: []wire.FenceGap{{Code: code, Detail: detail}}}
+}
+
+// SetFenceLimits adds when validators and offline services follow a fence that has completed at now.
+func SetFenceLimits(to *wire.Stop, view *fsm.View, now time.Time) {
 	bound := view.LeaseBound()
 	to.ValidatorsUntil = identity.InstantOf(now.Add(bound + cluster.LeaseDrift(bound)))
 	to.OfflineUntil = identity.InstantOf(now.Add(view.OfflineBound() + offlineSkew))

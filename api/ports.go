@@ -67,6 +67,9 @@ type Cluster interface {
 	// ends. It runs at the leader, after the commit. The entries are those that the change has revoked: a node
 	// that is slow to apply has them at once, and acknowledges when it has applied index.
 	Fence(ctx context.Context, index uint64, entries []revocation.Entry) (Fence, error)
+	// FenceProgress drives the fence of an applied index from any node, and reports it within about a second. The receipt
+	// counts the calls of the given stops.
+	FenceProgress(ctx context.Context, index uint64, stops []*fsm.StopRecord) wire.Fence
 	// NodeStatus is this node's own account of itself.
 	NodeStatus() NodeStatus
 	// Status asks every member how it is. Who does not answer has Error set.

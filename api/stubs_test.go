@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/revocation"
@@ -202,4 +203,8 @@ func (s *stubDenials) seen() (denied [][]identity.Handle, released int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([][]identity.Handle(nil), s.denied...), s.released
+}
+
+func (s *stubCluster) FenceProgress(context.Context, uint64, []*fsm.StopRecord) wire.Fence {
+	return wire.Fence{}
 }

@@ -84,6 +84,8 @@ type FenceReport struct {
 	Done  bool        // no member is waited for any more
 	Nodes []FenceNode // every member that was asked, by id
 	Took  time.Duration
+	// Limits holds the longest wait for each waiting member, counted from when the fence was raised.
+	Limits map[string]time.Duration
 }
 
 const (
@@ -111,16 +113,22 @@ func (f *Fences) Raise(ctx context.Context, index uint64, payload []byte) (Fence
 
 // RaiseFor is Raise for some members only. A removal waits with it until the one that goes has fallen silent.
 func (f *Fences) RaiseFor(ctx context.Context, members []string, index uint64, payload []byte) (FenceReport, error) {
-	report, err := f.raise(ctx, members, index, payload)
+	report, err := f.raise(ctx, members, &fence{index: index, payload: payload})
 	f.metrics.raised(report, err)
 	return report, err
 }
 
-func (f *Fences) raise(ctx context.Context, members []string, index uint64, payload []byte) (FenceReport, error) {
-	began := f.o.Now()
-	fence := &fence{Fences: f, index: index, payload: payload, began: began}
+// Watch is Raise with interim reports. It calls progress at the start and whenever a member's state changes.
+func (f *Fences) Watch(ctx context.Context, index uint64, payload []byte, progress func(FenceReport)) (FenceReport, error) {
+	report, err := f.raise(ctx, f.o.Members(), &fence{index: index, payload: payload, progress: progress})
+	f.metrics.raised(report, err)
+	return report, err
+}
+
+func (f *Fences) raise(ctx context.Context, members []string, fence *fence) (FenceReport, error) {
+	fence.Fences, fence.began = f, f.o.Now()
 	if err := fence.list(members); err != nil {
-		return FenceReport{}, fmt.Errorf("raising a fence for index %d: %w", index, err)
+		return FenceReport{}, fmt.Errorf("raising a fence for index %d: %w", fence.index, err)
 	}
 	fence.run(ctx)
 	return fence.report(), nil
@@ -134,6 +142,8 @@ type fence struct {
 	began   time.Duration
 	members []fencedMember
 	waiting int // members that are waited for
+
+	progress func(FenceReport) // may be nil
 }
 
 type fencedMember struct {
@@ -191,7 +201,11 @@ func (f *fence) run(ctx context.Context) {
 	}
 	clock := time.NewTicker(fenceRetry) // timers stand still while the machine is suspended; Now doesn't
 	defer clock.Stop()
-	for f.waiting > 0 {
+	for reported := 0; f.waiting > 0; {
+		if f.progress != nil && reported != f.waiting {
+			reported = f.waiting
+			f.progress(f.report())
+		}
 		select {
 		case i := <-acknowledged:
 			f.settle(&f.members[i], FenceAcknowledged)
@@ -257,9 +271,12 @@ func (f *fence) settle(m *fencedMember, state FenceState) {
 
 func (f *fence) report() FenceReport {
 	r := FenceReport{Done: f.waiting == 0, Took: f.o.Now() - f.began, Nodes: make([]FenceNode, len(f.members))}
+	if !r.Done {
+		r.Limits = map[string]time.Duration{}
+	}
 	for i, m := range f.members {
 		if m.State == FenceWaiting {
-			m.After = r.Took
+			m.After, r.Limits[m.ID] = r.Took, m.expires-f.began
 		}
 		r.Nodes[i] = m.FenceNode
 	}

@@ -55,7 +55,7 @@ func denies(b Body) bool {
 	case KillAgent, DeleteAgent, KillPrincipal, DeletePrincipal, RemoveCredential, WithdrawDelegation, Revoke, DeleteAPIToken, DistrustIssuer,
 		DeleteJoinToken, BarMember, RemoveMember, RotateKey, RotateGossip, Recover, BeginRestore, Import, EndRestore, OpenMinting:
 		return true
-	case EndSignIns:
+	case EndSignIns, StopPair:
 		return true
 	case DrainMember:
 		return b.Draining
@@ -99,13 +99,13 @@ func (s *state) do(b Body) Result {
 	r := Result{Index: s.index}
 	batch, ok := b.(Batch)
 	if !ok {
-		r.Value, r.Err = s.dispatch(b)
+		r.Value, r.Err = s.dispatchRecorded(b)
 		return r
 	}
 	results := make([]Result, len(batch.Bodies))
 	for i, item := range batch.Bodies {
 		results[i].Index = s.index
-		results[i].Value, results[i].Err = s.dispatch(item)
+		results[i].Value, results[i].Err = s.dispatchRecorded(item)
 	}
 	r.Value = results
 	return r
@@ -157,6 +157,12 @@ func (s *state) dispatch(b Body) (any, *identity.Error) {
 		return value(s.createDelegation(b))
 	case WithdrawDelegation:
 		return value(s.withdrawDelegation(b))
+	case StopPair:
+		return value(s.stopPair(b))
+	case ActivatePair:
+		return nil, s.activatePair(b)
+	case SaveFence:
+		return nil, s.saveFence(b)
 	case Revoke:
 		return value(s.revoke(b))
 	case CreateAPIToken:

@@ -57,6 +57,11 @@ func (s *state) mayLend(people []*principalRow, agent *agentRow, regrant bool) *
 	if err := allActive(people); err != nil {
 		return err
 	}
+	for _, p := range people {
+		if err := s.checkBlock(p, agent.Name); err != nil {
+			return err
+		}
+	}
 	if p := people[0]; s.pairIsFull(p, agent) {
 		return identity.Errorf(identity.CodeLimitReached, "%s has %d active delegations to agent %s, which is the most allowed", p.ID, MaxPairDelegations, agent.Name).
 			WithHint("withdraw some, or lend all scopes in one")

@@ -51,7 +51,7 @@ func fills(b Body) bool {
 		return b.Provider != ""
 	case SetPrincipalStatus:
 		return b.Status == identity.StatusActive
-	case CreateAgent, UpdateAgent, AddCredential, CreatePrincipal, UpdatePrincipal, CreateApplication, UpdateApplication, CreateDelegation,
+	case ActivatePair, CreateAgent, UpdateAgent, AddCredential, CreatePrincipal, UpdatePrincipal, CreateApplication, UpdateApplication, CreateDelegation,
 		PutPolicy, SetPolicyMode, DeletePolicy, RequestApproval:
 		return true
 	}

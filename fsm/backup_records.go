@@ -170,7 +170,7 @@ func (i *imported) validate(h *BackupHeader) error {
 		}
 		err := identity.ValidPrincipal(w.Principal)
 		if w.Agent != everyAgent {
-			err = errors.Join(err, identity.ValidName(w.Agent))
+			err = errors.Join(err, identity.ValidName(strings.TrimSuffix(w.Agent, identity.BlockSuffix)))
 		}
 		if err != nil {
 			return fmt.Errorf("a withdrawal of consent: %w", err)

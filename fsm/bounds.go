@@ -106,7 +106,7 @@ func (v *View) AgentReach(name string) Reach {
 	agent := unique.Make(name)
 	principals := make(map[string]struct{})
 	r := reachIn(v, treesOf(v).delegationsByAgent, v.recentByAgent, v.firstOf(name), func(d *record) bool { return d.agent == agent },
-		func(d *record) { principals[d.principal] = struct{}{} })
+		func(d *record) { principals[v.PersonOf(d.principal)] = struct{}{} })
 	r.Principals = len(principals)
 	return r
 }

@@ -38,6 +38,9 @@ func samples() []Command {
 		DeleteApplication{Name: "gmail"},
 		CreateDelegation{Delegation: testDelegation(1, "ann@x", "triage"), EnsurePrincipal: true, Regrant: true},
 		WithdrawDelegation{ID: delegationID(1)},
+		StopPair{Agent: "a", Principal: "user@example.com", Reason: "r", Block: true, ByUser: true},
+		ActivatePair{Agent: "a", Principal: "user@example.com"},
+		SaveFence{Key: "7", Result: []byte("{}")},
 		Revoke{Handles: []identity.Handle{"agt_triage#1", "key_k1"}, Reason: "stolen"},
 		apiToken(1, identity.RoleAdmin),
 		DeleteAPIToken{ID: "tok_1"},
@@ -123,7 +126,7 @@ func TestReleasedNumbersKeepTheirMeaning(t *testing.T) {
 		}
 		byFormat[k.since][typ] = k.name
 	}
-	require.Equal(t, map[Type]string{88: "delete-join-token", 140: "register-gateway", 141: "deregister-gateway", 142: "forget-gateway"}, byFormat[2])
+	require.Equal(t, map[Type]string{52: "stop-pair", 53: "activate-pair", 61: "save-fence", 88: "delete-join-token", 140: "register-gateway", 141: "deregister-gateway", 142: "forget-gateway"}, byFormat[2])
 	require.Equal(t, map[Type]string{
 		1: "batch", 2: "tick", 3: "purge", 4: "put-settings", 10: "create-agent", 11: "update-agent", 12: "set-agent-status",
 		13: "kill-agent", 14: "delete-agent", 20: "add-credential", 21: "remove-credential", 30: "create-principal",

@@ -71,7 +71,10 @@ const (
 	TypeDeleteApplication  Type = 42
 	TypeCreateDelegation   Type = 50
 	TypeWithdrawDelegation Type = 51
+	TypeStopPair           Type = 52
+	TypeActivatePair       Type = 53
 	TypeRevoke             Type = 60
+	TypeSaveFence          Type = 61
 	TypeCreateAPIToken     Type = 70
 	TypeDeleteAPIToken     Type = 71
 	TypeStartSignIn        Type = 72

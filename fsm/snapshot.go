@@ -58,6 +58,8 @@ const (
 	sectionApprovals
 	sectionGateways
 	sectionSignIns
+	sectionStops
+	sectionFences
 )
 
 // wireMeta is all of the state that is not in a table.

@@ -12,6 +12,8 @@ func transientTables() []transientTable {
 	return []transientTable{
 		transient(tableGateways, sectionGateways, func(g *Gateway) string { return g.Instance }, (*Gateway).purgeAt),
 		signInTable(),
+		transient(tableStops, sectionStops, (*StopRecord).key, (*StopRecord).purgeAt),
+		transient(tableFences, sectionFences, (*fenceResult).key, (*fenceResult).purgeAt),
 	}
 }
 

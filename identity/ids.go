@@ -221,8 +221,12 @@ func ConsentHandle(agent, principal string) Handle {
 
 const consentPrefix = "cns_"
 
+// BlockSuffix follows the agent's name in the withdrawal that represents an operator's block. No name contains it.
+// Backups, exports and replays thus keep a block like any withdrawal, and a new consent cannot lift it.
+const BlockSuffix = "!"
+
 // maxConsentHandle bounds the handles of consent, which no revocation set has to hold.
-const maxConsentHandle = len(consentPrefix) + MaxNameLength + len("/") + MaxPrincipalLength
+const maxConsentHandle = len(consentPrefix) + MaxNameLength + len(BlockSuffix+"/") + MaxPrincipalLength
 
 // Consent takes apart what ConsentHandle made. The agent is empty where the principal withdrew consent to every agent.
 func (h Handle) Consent() (agent, principal string, ok bool) {
@@ -297,7 +301,7 @@ func ParseHandle(text string) (Handle, error) {
 		if err := ValidPrincipal(principal); err != nil {
 			return "", fmt.Errorf("handle %q names no principal, as in cns_AGENT/PRINCIPAL", text)
 		}
-		if agent != "" && ValidName(agent) != nil {
+		if agent != "" && ValidName(strings.TrimSuffix(agent, BlockSuffix)) != nil {
 			return "", fmt.Errorf("handle %q names no agent, as in cns_AGENT/PRINCIPAL", text)
 		}
 	default:

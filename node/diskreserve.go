@@ -139,7 +139,7 @@ func isUrgent(b fsm.Body) bool {
 		return b.Mode == identity.PolicyEnforce
 	case fsm.DecideApproval:
 		return !b.Approve
-	case fsm.Revoke, fsm.KillAgent, fsm.KillPrincipal, fsm.WithdrawDelegation,
+	case fsm.Revoke, fsm.KillAgent, fsm.KillPrincipal, fsm.WithdrawDelegation, fsm.StopPair,
 		fsm.DeleteAgent, fsm.DeletePrincipal, fsm.DeleteApplication, fsm.DeleteAPIToken, fsm.EndSignIns, fsm.RemoveCredential,
 		fsm.Tick, fsm.Purge, fsm.DeregisterGateway, fsm.ForgetGateway,
 		fsm.BarMember, fsm.RemoveMember, fsm.DrainMember, fsm.UpdateMember,

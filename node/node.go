@@ -79,6 +79,7 @@ type Node struct {
 	ticks   *cluster.Ticks
 	grants  *cluster.Grants
 	fences  *cluster.Fences
+	watcher *fenceWatcher
 	denials *denials
 	pending *pendingStops
 
@@ -166,6 +167,7 @@ func (n *Node) openProtocols() (err error) {
 	n.lease = cluster.NewLease(n.leaseOptions())
 	n.exposeLease()
 	n.fences = n.newFences()
+	n.watcher = n.newFenceWatcher()
 	n.o.Registerer.MustRegister(n.fences)
 	n.sessions, n.oneTime = n.newSessions(), n.newOneTime()
 	n.gateways = n.newGatewayTracker()

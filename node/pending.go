@@ -212,7 +212,7 @@ func isFinal(code identity.Code) bool {
 // whether the caller still may.
 func mayBeKept(b fsm.Body) bool {
 	switch b.(type) {
-	case fsm.Revoke, fsm.KillAgent, fsm.KillPrincipal, fsm.WithdrawDelegation:
+	case fsm.Revoke, fsm.KillAgent, fsm.KillPrincipal, fsm.WithdrawDelegation, fsm.StopPair:
 		return true
 	}
 	return false

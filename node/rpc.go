@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/identity"
@@ -31,6 +32,8 @@ type methods struct {
 	publishKey method[identity.SigningKey, uint64]
 	retireKey  method[raw, uint64]
 	settle     method[raw, settleAnswer]
+
+	fenceProgress method[fenceQuery, wire.Fence]
 
 	// Every member serves these.
 	status     method[raw, api.NodeStatus]
@@ -83,6 +86,7 @@ func (n *Node) serveMethods() {
 		}),
 		gatewayReport:   serve(n, "gateway-report", n.serveGatewayReport),
 		gatewayPresence: serve(n, "gateway-presence", n.serveGatewayPresence),
+		fenceProgress:   serve(n, "fence-progress", n.watcher.serve),
 	}
 	serve(n, methodFence, n.serveFence)
 	serve(n, methodDeny, n.denials.serveDeny)

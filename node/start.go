@@ -11,6 +11,7 @@ import (
 // Start enters the cluster and starts the background tasks. The node answers not-fresh until AwaitReady returns.
 func (n *Node) Start(ctx context.Context) error {
 	n.o.Go(n.watchRemoval)
+	n.o.Go(n.watcher.run)
 	if err := n.enter(ctx); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ const (
 	askTimeout = time.Second
 	// pausePerGateway separates queries in a large fleet, because each report visits all processes: 20 ms for 10,000.
 	pausePerGateway = 2 * time.Microsecond
+	// progressEvery separates interim receipts, each of which sorts all processes.
+	progressEvery = 200 * time.Millisecond
 )
 
 // Collect waits until each gateway has acknowledged index or can hold no lease from before it, or until ctx ends. It counts
@@ -24,18 +26,42 @@ const (
 // Any node that has applied index can call it, at any later time. The leader waits less for unreachable members.
 // before is the view that preceded the stop. It identifies a repeated stop, and may be nil.
 func (t *Tracker) Collect(ctx context.Context, index uint64, handles []identity.Handle, before *fsm.View) *wire.Receipt {
+	return t.Watch(ctx, Stop{Index: index, Handles: handles, Before: before}, nil)
+}
+
+// Stop is the subject of a receipt.
+type Stop struct {
+	Index   uint64
+	Handles []identity.Handle
+	Before  *fsm.View
+	// Partial marks the counts as lower bounds, because handles or totals may be missing.
+	Partial bool
+}
+
+// Watch is Collect with interim receipts. progress may be nil.
+func (t *Tracker) Watch(ctx context.Context, stop Stop, progress func(*wire.Receipt)) *wire.Receipt {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	view := t.o.FSM.View()
-	f := t.newFence(view, index)
-	q := Query{Index: index, Handles: t.repeats.handlesToCount(view, before, handles)}
+	f := t.newFence(view, stop.Index)
+	f.partial = stop.Partial
+	if progress != nil {
+		f.startedAt = t.o.Clock()
+	}
+	q := Query{Index: stop.Index, Handles: t.repeats.handlesToCount(view, stop.Before, stop.Handles)}
 	reports := make(chan memberReport)
 	for _, m := range view.Members() {
 		go t.follow(ctx, m.ID, q, time.Duration(len(f.gateways))*pausePerGateway, reports)
 	}
 	clock := time.NewTicker(retryEvery) // timers pause during a suspend, and the boot clock does not
 	defer clock.Stop()
-	for len(f.waiting) > 0 && ctx.Err() == nil {
+	for due := f.began; len(f.waiting) > 0 && ctx.Err() == nil; {
+		if now := t.o.Now(); progress != nil && now >= due {
+			due = now + progressEvery
+			if r := f.receipt(now, t.o.Clock()); r != nil && !r.Complete { // only the final receipt sets a time
+				progress(r)
+			}
+		}
 		select {
 		case r := <-reports:
 			f.merge(r, t.o.FSM.View(), t.o.Now())

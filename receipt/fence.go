@@ -29,6 +29,9 @@ type fence struct {
 	// Until these times, any gateway may hold a lease from before the index.
 	unreported map[string]time.Duration // by member without a report
 	forgotten  time.Duration            // from restarted members
+
+	partial   bool
+	startedAt time.Time // began on the wall clock; zero if the receipt needs no countdowns
 }
 
 type gateway struct {

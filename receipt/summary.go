@@ -22,7 +22,7 @@ func (f *fence) receipt(now time.Duration, wall time.Time) *wire.Receipt {
 	slices.SortFunc(list, func(a, b *gateway) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(b.expiredAt(), a.expiredAt()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Instance, b.Instance))
 	})
-	r := new(wire.Receipt)
+	r := &wire.Receipt{Partial: f.partial}
 	for _, g := range list {
 		switch g.state {
 		case wire.NodeFenced:
@@ -37,6 +37,7 @@ func (f *fence) receipt(now time.Duration, wall time.Time) *wire.Receipt {
 		if len(r.Gateways) < wire.MaxReceiptGateways {
 			r.Gateways = append(r.Gateways, wire.FencedGateway{
 				Name: g.Name, Instance: g.Instance, State: g.state, After: wire.Milliseconds(g.settled - f.began), CallCounts: g.counts,
+				Latest: f.latest(g),
 			})
 		}
 	}
@@ -45,6 +46,14 @@ func (f *fence) receipt(now time.Duration, wall time.Time) *wire.Receipt {
 	}
 	r.Summary = summarize(r, list)
 	return r
+}
+
+// latest returns when the wait for a gateway ends at the latest. A member's report can only shorten it.
+func (f *fence) latest(g *gateway) identity.Instant {
+	if g.state != wire.NodeWaiting || f.startedAt.IsZero() {
+		return 0
+	}
+	return identity.InstantOf(f.startedAt.Add(max(g.until, f.unknownUntil())-f.began)) + 1
 }
 
 // rank puts the gateways first that an operator needs to see.
@@ -88,8 +97,11 @@ func summarize(r *wire.Receipt, list []*gateway) string {
 	if r.Ended > 0 {
 		at := names(func(g *gateway) bool { return g.counts.Ended > 0 })
 		add("%s ended at %s.", plural(r.Ended, "call"), plural(int64(len(at)), "gateway"))
-	} else if r.Acknowledged > 0 {
+	} else if r.Acknowledged > 0 && !r.Partial {
 		add("%s reported no ended calls.", plural(int64(r.Acknowledged), "gateway"))
+	}
+	if r.Partial {
+		add("The total number of ended calls is not known.")
 	}
 	if r.AskedToCancel > 0 {
 		add("Tools were asked to cancel %s.", plural(r.AskedToCancel, "call"))

@@ -17,7 +17,7 @@ var agents = resource[*identity.Agent]{
 
 func (a *handlers) agentRoutes() []api.Route {
 	path := agents.path
-	kill := killSwitch{plan: planAgentKill, reach: agentReach}
+	kill := killSwitch{plan: planAgentKill, reach: agentReach, read: readKill}
 	lifecycle := func(verb, name, summary string, status identity.Status) api.Route {
 		return api.Route{
 			Method: "POST", Path: path + "/{id}/lifecycle/" + verb, Name: name, Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQueryWith(api.QueryIfRevision), QuerySince: api.SinceIfRevision,
@@ -55,7 +55,7 @@ func (a *handlers) agentRoutes() []api.Route {
 		},
 		{
 			Method: "POST", Path: path + "/{id}/revoke", Name: "revokeAgent", Kind: api.KindWrite, Kept: true, Roles: api.Stoppers, Query: api.WriteQueryWith(api.QueryDryRun),
-			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "Revoke all sessions of an agent (kill switch)", Handler: kill.handle, Stops: kill.stop,
+			Request: wire.KillRequest{}, Optional: true, Response: wire.Kill{}, Status: 200, Summary: "Revoke all sessions of an agent, or those for one user (kill switch)", Handler: kill.handle, Stops: kill.stop,
 		},
 		lifecycle("activate", "activateAgent", "Activate an agent, so that it can start sessions again", identity.StatusActive),
 		lifecycle("suspend", "suspendAgent", "Suspend an agent: revoke its sessions and refuse new ones", identity.StatusSuspended),
@@ -203,6 +203,9 @@ func (a *handlers) setAgentStatus(status identity.Status) func(*api.Call) error 
 }
 
 func planAgentKill(c *api.Call, request wire.KillRequest) (*wire.Kill, fsm.Body, error) {
+	if request.Principal != "" {
+		return planPairKill(c, request)
+	}
 	agent, err := agents.find(c)
 	if err != nil {
 		return nil, nil, err

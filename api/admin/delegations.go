@@ -127,7 +127,8 @@ func (a *handlers) listWithdrawals(c *api.Call) error {
 		}
 	}
 	show := func(w fsm.Withdrawal) wire.ConsentWithdrawal {
-		return wire.ConsentWithdrawal{PrincipalID: w.Principal, AgentID: w.Agent, Handle: identity.ConsentHandle(w.Agent, w.Principal)}
+		agent, blocked := w.Block()
+		return wire.ConsentWithdrawal{PrincipalID: w.Principal, AgentID: agent, Blocked: blocked, Handle: identity.ConsentHandle(w.Agent, w.Principal)}
 	}
 	return api.AnswerList(c, c.View().Withdrawals(after, limit+1), limit, show, func(w fsm.Withdrawal) string { return string(show(w).Handle) })
 }

@@ -15,7 +15,7 @@ var principals = resource[*identity.Principal]{
 
 func (a *handlers) principalRoutes() []api.Route {
 	path := principals.path
-	kill := killSwitch{plan: planPrincipalKill, reach: principalReach}
+	kill := killSwitch{plan: planPrincipalKill, reach: principalReach, read: readKill}
 	return []api.Route{
 		{
 			Method: "POST", Path: path, Name: "createPrincipal", Kind: api.KindWrite, Roles: api.Provisioners, Query: api.WriteQuery,
@@ -144,11 +144,15 @@ func (a *handlers) deletePrincipal(c *api.Call) error {
 }
 
 func planPrincipalKill(c *api.Call, request wire.KillRequest) (*wire.Kill, fsm.Body, error) {
+	if request.Principal != "" {
+		return nil, nil, api.InvalidField("/principal", "is only for the stop of an agent")
+	}
 	principal, err := principals.find(c)
 	if err != nil {
 		return nil, nil, err
 	}
 	answer := &wire.Kill{ID: principal.ID, Status: principal.Status, Handles: c.View().PersonHandles(principal.ID), Known: true}
+	answer.Similar = c.View().SimilarPrincipals(principal.ID)
 	return answer, fsm.KillPrincipal{ID: principal.ID, KeepActive: request.KeepActive, Reason: request.Reason}, nil
 }
 

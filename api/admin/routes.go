@@ -12,6 +12,8 @@ import (
 type handlers struct {
 	*api.API
 	settings sync.Mutex // held while the settings are changed here
+
+	fencePolls api.Quota
 }
 
 // Routes is this package's api.Module.
@@ -19,6 +21,7 @@ func Routes(frame *api.API) ([]api.Route, error) {
 	a := &handlers{API: frame}
 	return slices.Concat(
 		a.agentRoutes(), a.principalRoutes(), a.applicationRoutes(), a.delegationRoutes(), a.userRoutes(), a.sessionRoutes(),
+		a.pairRoutes(), a.myAgentRoutes(), a.fenceRoutes(),
 		a.revocationRoutes(), a.approvalRoutes(), a.policyRoutes(), a.issuerRoutes(), a.signInRoutes(), a.clusterRoutes(),
 		a.memberRoutes(), a.joinTokenRoutes(), a.backupRoutes(), a.apiTokenRoutes(), a.settingsRoutes(), a.gatewayRoutes(),
 	), nil

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/valyala/fasthttp"
@@ -70,11 +71,12 @@ type killSwitch struct {
 	// plan finds the target. It returns the response as of this node's view, and the command.
 	plan  func(*api.Call, wire.KillRequest) (*wire.Kill, fsm.Body, error)
 	reach func(v *fsm.View, id string) fsm.Reach
+	read  func(*api.Call) (request wire.KillRequest, dryRun bool, err error)
 }
 
 // stop leaves a target that this node does not know to the leader.
 func (k killSwitch) stop(c *api.Call) (*api.Stop, error) {
-	request, dryRun, err := readKill(c)
+	request, dryRun, err := k.read(c)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +88,7 @@ func (k killSwitch) stop(c *api.Call) (*api.Stop, error) {
 }
 
 func (k killSwitch) handle(c *api.Call) error {
-	request, dryRun, err := readKill(c)
+	request, dryRun, err := k.read(c)
 	if err != nil {
 		return err
 	}
@@ -94,8 +96,10 @@ func (k killSwitch) handle(c *api.Call) error {
 	if err != nil {
 		return err
 	}
-	r := k.reach(c.View(), answer.ID)
-	answer.ActiveDelegations, answer.Agents, answer.Principals, answer.Truncated = r.Delegations, r.Agents, r.Principals, r.Truncated
+	if answer.Principal == "" { // the plan of a pair has its counts
+		r := k.reach(c.View(), answer.ID)
+		answer.ActiveDelegations, answer.Agents, answer.Principals, answer.Truncated = r.Delegations, r.Agents, r.Principals, r.Truncated
+	}
 	if dryRun {
 		answer.DryRun = true
 		c.SetIndex(c.View().Index())
@@ -105,7 +109,7 @@ func (k killSwitch) handle(c *api.Call) error {
 	if err != nil {
 		return err
 	}
-	answer.Status, answer.Handles, answer.Index = done.status, api.NonNil(done.handles), done.index
+	answer.Status, answer.Handles, answer.Index = cmp.Or(done.status, answer.Status), api.NonNil(done.handles), done.index
 	return c.AnswerStop(answer, done.handles)
 }
 
@@ -113,9 +117,6 @@ func (k killSwitch) handle(c *api.Call) error {
 func readKill(c *api.Call) (request wire.KillRequest, dryRun bool, err error) {
 	if err := c.OptionalBody(&request); err != nil {
 		return request, false, err
-	}
-	if request.Principal != "" {
-		return request, false, api.InvalidField("/principal", "is not supported")
 	}
 	c.Audit.SetReason(request.Reason)
 	if err := c.WaitFor(request.Wait); err != nil {

@@ -84,19 +84,27 @@ func (a *handlers) sessionAudit(c *api.Call) error {
 	return a.answerTrail(c, audit.Query{Session: id, OldestFirst: true})
 }
 
-// answerTrail asks all nodes, and makes one page of what they answer.
-func (a *handlers) answerTrail(c *api.Call, q audit.Query) (err error) {
-	if q.Limit, err = c.Limit(); err != nil {
+func (a *handlers) answerTrail(c *api.Call, q audit.Query) error {
+	page, err := a.readTrail(c, q)
+	if err != nil {
 		return err
+	}
+	return c.Answer(fasthttp.StatusOK, page)
+}
+
+// readTrail asks all nodes, and makes one page of what they answer.
+func (a *handlers) readTrail(c *api.Call, q audit.Query) (_ *wire.AuditPage, err error) {
+	if q.Limit, err = c.Limit(); err != nil {
+		return nil, err
 	}
 	from, err := api.ReadTrailCursor(c.QueryID("after"), q.OldestFirst)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var pages []api.TrailPage
 	err = a.AskTrail(c, func(ctx context.Context) { pages = a.Trail.Query(ctx, q, from) })
 	if err != nil {
-		return err
+		return nil, err
 	}
 	merged, more := api.MergeTrail(pages, &q, from)
 	api.SortTrail(merged, q.OldestFirst)
@@ -116,7 +124,7 @@ func (a *handlers) answerTrail(c *api.Call, q audit.Query) (err error) {
 	if more {
 		c.LinkNext(cursor, q.Limit)
 	}
-	return c.Answer(fasthttp.StatusOK, &answer)
+	return &answer, nil
 }
 
 func (a *handlers) auditCheckpoints(c *api.Call) error {

@@ -52,6 +52,11 @@ func (a *handlers) routes() []api.Route {
 			Method: "GET", Path: "/api/v1/sessions/{id}/audit", Name: "getSessionAudit", Kind: api.KindRead, Roles: api.Auditors, Query: api.Paging,
 			Response: wire.AuditPage{}, Status: 200, Summary: "List a session's records, oldest first", Handler: a.sessionAudit,
 		},
+		{
+			Method: "GET", Path: "/api/v1/me/activity", Name: "listMyActivity", Kind: api.KindRead, User: true, Since: 2,
+			Query:    append([]api.Param{{Name: "agent", Doc: "only this agent and its sub-agents", Type: "string"}}, api.Paging...),
+			Response: wire.ActivityPage{}, Status: 200, Summary: "List what agents did for me, newest first", Handler: a.myActivity,
+		},
 	}
 }
 

@@ -37,11 +37,11 @@ func (a *app) agentCommand() *cobra.Command {
 		conditional(r.stop("delete", "Delete an agent and revoke its tokens", "--reason 'replaced by triage-2'", func(in *input) (any, error) {
 			return in.client.DeleteAgent(in.ctx, in.id, a.stop.reason, a.stop.options()...)
 		})),
-		lifecycle(client.Activate, "Activate a suspended or deactivated agent"),
+		a.withPairActivation(lifecycle(client.Activate, "Activate a suspended or deactivated agent")),
 		lifecycle(client.Suspend, "End an agent's sessions and refuse new ones until it is activated"),
 		lifecycle(client.Deactivate, "Retire an agent: end its sessions and block it until it is activated"),
-		r.kill("revoke", wire.WaitCommitted, "Revoke all tokens of an agent and suspend it", (*client.Client).KillAgent),
-		r.kill("kill", wire.WaitFenced, "Revoke an agent and wait until no node accepts its tokens", (*client.Client).KillAgent),
+		a.agentKill("revoke", wire.WaitCommitted, "Revoke all tokens of an agent and suspend it"),
+		a.agentKill("kill", wire.WaitFenced, "Revoke an agent and wait until no node accepts its tokens"),
 		r.item("access", "Show the scopes that an agent can get now, and their sources", "", a.agentAccess),
 		a.credentialCommand(r, credentialAPI{
 			create: (*client.Client).CreateAgentCredential,

@@ -17,7 +17,7 @@ import (
 func (a *app) revocationCommand() *cobra.Command {
 	r := resource{app: a, path: "revocation"}
 	return group(&cobra.Command{Use: "revocation", Aliases: []string{"revocations"}, Short: "Create, list, export and watch revocations"},
-		a.revocationCreate(r), a.revocationExport(r), a.revocationWatch(r),
+		a.revocationCreate(r), a.revocationExport(r), a.revocationWatch(r), recentStops(r),
 		r.list("List the revocation set", "", func(in *input) (any, error) {
 			return list(in, in.client.Revocations, "HANDLE REVOKED BY EXPIRES REASON", func(s *sheet, x *wire.RevocationRecord) {
 				s.row(string(x.Handle), s.when(x.RevokedAt), x.By, s.when(x.ExpiresAt), brief(x.Reason))

@@ -116,7 +116,7 @@ Exit codes: 0 done, 1 refused or failed, 2 usage, 3 no node could be reached.`,
 	},
 		a.serverCommand(), a.gatewayCommand(), a.demoCommand(),
 		a.agentCommand(), a.principalCommand(), a.applicationCommand(),
-		a.delegationCommand(), a.sessionCommand(), a.tokenCommand(), a.revocationCommand(),
+		a.delegationCommand(), a.sessionCommand(), a.tokenCommand(), a.revocationCommand(), a.fenceCommand(),
 		a.issuerCommand(), a.consentCommand(), a.policyCommand(), a.auditCommand(), a.approvalCommand(),
 		a.clusterCommand(), a.apiTokenCommand(), a.bulkCommand(), a.benchCommand(), a.versionCommand(),
 	)

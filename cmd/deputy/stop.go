@@ -93,6 +93,10 @@ func (s *sheet) stop(stop *wire.Stop) {
 	if line := fenceLine(stop); line != "" {
 		s.field("Stopped", line)
 	}
+	s.stopEffects(stop)
+}
+
+func (s *sheet) stopEffects(stop *wire.Stop) {
 	if stop.Receipt != nil {
 		s.field("Receipt", stop.Receipt.Summary)
 	}
@@ -159,18 +163,28 @@ func (a *app) showKill(kill *wire.Kill) error {
 	draw := func(s *sheet, revoked string) {
 		s.field("Id", kill.ID)
 		s.field("Status", string(kill.Status))
+		s.field("Only for", kill.Principal)
+		if kill.Blocked {
+			s.field("Blocks until", "deputy agent activate "+kill.ID+" --principal "+kill.Principal)
+		}
+		s.field("Similar, not stopped", commas(kill.Similar))
 		s.field(revoked, joined(kill.Handles))
 		s.field("Active delegations", countOrMore(kill.ActiveDelegations, kill.Truncated))
 		s.field("Agents touched", countOrMore(kill.Agents, kill.Truncated))
 		s.field("Principals touched", countOrMore(kill.Principals, kill.Truncated))
 	}
 	if !kill.DryRun {
-		return a.showStop(kill, &kill.Stop, func(s *sheet) { draw(s, "Revoked") })
+		return a.showStop(kill, &kill.Stop, func(s *sheet) {
+			draw(s, "Revoked")
+			if kill.Committed && !kill.Fenced && kill.Index > 0 {
+				s.field("Follow", fmt.Sprintf("deputy fence %d --wait", kill.Index))
+			}
+		})
 	}
 	return a.show(kill, func(s *sheet) {
 		s.field("Dry run", "nothing was changed")
 		draw(s, "Would revoke")
-		s.field("Would end", "all sessions of "+kill.ID+", including those of sub-agents; see 'deputy session list'")
+		s.field("Would end", "all sessions of "+strings.Join(nonEmpty(kill.ID, kill.Principal), " for ")+", including those of sub-agents; see 'deputy session list'")
 	})
 }
 

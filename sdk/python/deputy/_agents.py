@@ -10,7 +10,7 @@ from ._resource import Names, at, given, names, revision, scopes_wanted
 from ._sessions import create_session
 from ._settings import Credentials
 from ._transport import Effect
-from .models import Agent, AgentStatus, Deleted, Kill, Session
+from .models import Agent, AgentStatus, Change, Deleted, Kill, Session
 
 
 class Agents(Credentialed):
@@ -152,6 +152,7 @@ class Agents(Credentialed):
         agent_id: str,
         *,
         reason: Optional[str] = None,
+        principal: Optional[str] = None,
         keep_active: bool = False,
         dry_run: bool = False,
         wait: Optional[str] = None,
@@ -162,8 +163,11 @@ class Agents(Credentialed):
         ``wait="fenced"`` returns once no node acts as the agent any more, also none that is cut off, and raises
         :class:`deputy.NotFenced` where that can't be had in ``timeout_seconds`` (1 to 60, 15 where absent).
         ``dry_run`` only counts what it would touch.
+
+        ``principal`` stops the agent only for that user, until :meth:`activate_for`. With ``keep_active`` the user
+        may consent again at once.
         """
-        body: Dict[str, Any] = given({"reason": reason, "keep_active": keep_active or None})
+        body: Dict[str, Any] = given({"reason": reason, "principal": principal, "keep_active": keep_active or None})
         query = {"dry_run": "true" if dry_run else None}
         effect = Effect.READ if dry_run else Effect.STOP
         return self._stop(Kill, "POST", at(self._path, agent_id, "revoke"), wait, timeout_seconds, body, query, effect)
@@ -173,17 +177,28 @@ class Agents(Credentialed):
         agent_id: str,
         *,
         reason: Optional[str] = None,
+        principal: Optional[str] = None,
         keep_active: bool = False,
         timeout_seconds: Optional[int] = None,
     ) -> Kill:
         """:meth:`revoke` that waits for the fence."""
         return self.revoke(
-            agent_id, reason=reason, keep_active=keep_active, wait="fenced", timeout_seconds=timeout_seconds
+            agent_id,
+            reason=reason,
+            principal=principal,
+            keep_active=keep_active,
+            wait="fenced",
+            timeout_seconds=timeout_seconds,
         )
 
     def activate(self, agent_id: str, *, reason: Optional[str] = None) -> AgentStatus:
         """Lets the agent start sessions again. What was stopped stays dead."""
         return self._lifecycle(agent_id, "activate", reason, None, None)
+
+    def activate_for(self, agent_id: str, principal: str, *, reason: Optional[str] = None) -> Change:
+        """Lets a user consent again after the agent was stopped for them. Earlier tokens stay revoked."""
+        path = at(self._path, agent_id, "principals", principal, "activate")
+        return self._write(Change, "POST", path, given({"reason": reason}))
 
     def suspend(
         self,

@@ -79,6 +79,7 @@ class AsyncAgents(_Awaited):
     get = _awaited(Agents.get)
     keep_session = _kept(Agents.keep_session)
     kill = _awaited(Agents.kill)
+    activate_for = _awaited(Agents.activate_for)
     list = _walked(Agents.list)
     revoke = _awaited(Agents.revoke)
     revoke_credential = _awaited(Agents.revoke_credential)

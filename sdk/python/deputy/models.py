@@ -197,6 +197,15 @@ class Kill(Stop):
     truncated: bool = wire(default=False)
     dry_run: bool = wire(default=False)
     receipt: Optional[Receipt] = wire(reading.one(Receipt), default=None)
+    principal: Optional[str] = wire(default=None)
+    blocked: bool = wire(default=False)
+
+
+@dataclass(frozen=True)
+class Change:
+    """A committed write."""
+
+    index: int
 
 
 @dataclass(frozen=True)

@@ -204,6 +204,9 @@ class Requests(unittest.TestCase):
             (lambda c: c.principals.delete("u@x"), STOP, "DELETE /api/v1/principals/u@x", None),
             (lambda c: c.principals.revoke("u@x"), STOP, "POST /api/v1/principals/u@x/revoke", {}),
             (lambda c: c.principals.kill("u@x"), FENCED, "POST /api/v1/principals/u@x/revoke?wait=fenced", {}),
+            (lambda c: c.agents.kill("a", principal="u@x"), FENCED, "POST /api/v1/agents/a/revoke?wait=fenced", {"principal": "u@x"}),
+            (lambda c: c.agents.revoke("a", principal=""), STOP, "POST /api/v1/agents/a/revoke", {"principal": ""}),
+            (lambda c: c.agents.activate_for("a", "u@x"), {"index": 7}, "POST /api/v1/agents/a/principals/u@x/activate", {}),
             (
                 lambda c: c.applications.create("z", audience="https://z", scopes=["x"], tags=["t"], verification="offline"),
                 APPLICATION,
