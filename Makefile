@@ -44,7 +44,7 @@ SIM_SEED      ?= $(shell date +%s)
 CHAINS ?= 100000
 
 # `make quick` tests these packages, slowest first. It skips the tests that take seconds; `make test` runs them.
-QUICK := ./api/ ./client/ ./fsm/ ./audit/ ./policy/... ./proofs/ ./tokens/ ./revocation/ ./receipt/ ./sessions/ ./outbound/ ./identity/ \
+QUICK := ./api/ ./web/ ./login/ ./client/ ./fsm/ ./audit/ ./policy/... ./proofs/ ./tokens/ ./revocation/ ./receipt/ ./sessions/ ./outbound/ ./identity/ \
 	./internal/... ./test/archtest/ ./test/mutants/
 SLOW_TESTS := ^Fuzz HundredThousand TestStreamThatIsNone \
 	TestADeletedAgentIsPurged TestReplicasForget TestADamagedSnapshot TestWindowsAreBounded TestDelegationsOfTheDeleted \

@@ -81,6 +81,9 @@ type Options struct {
 	// Suspect returns why the state may be wrong, and not only old. The node then answers nothing but its status. Optional.
 	Suspect func() error
 
+	// Pages serves /console and the consent page. Optional.
+	Pages PageHandler
+
 	// TrustedProxies are the peers whose X-Forwarded-For is believed. Optional: none.
 	TrustedProxies []netip.Prefix
 	Version        string // optional; shown in the OpenAPI document
@@ -184,6 +187,9 @@ func (a *API) newRouter(serve func(*Route) fasthttp.RequestHandler) *router.Rout
 	for i := range a.routes {
 		route := &a.routes[i]
 		handler := serve(route)
+		if route.Path == consentPagePath {
+			handler = a.orPage(handler)
+		}
 		if route.Proxied {
 			r.ANY(route.Path, handler)
 			continue
@@ -197,7 +203,7 @@ func (a *API) newRouter(serve func(*Route) fasthttp.RequestHandler) *router.Rout
 		}
 	}
 	r.GlobalOPTIONS = func(ctx *fasthttp.RequestCtx) { a.serve(&routeOptions)(ctx) }
-	r.NotFound = a.mounted(r, a.serve(&routeNotFound))
-	r.MethodNotAllowed = a.serve(&routeMethodNotAllowed)
+	r.NotFound = a.mounted(r, a.orPage(a.serve(&routeNotFound)))
+	r.MethodNotAllowed = a.orPage(a.serve(&routeMethodNotAllowed))
 	return r
 }

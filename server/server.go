@@ -31,10 +31,12 @@ import (
 	"github.com/deputy-id/deputy/internal/machine"
 	"github.com/deputy-id/deputy/internal/ops"
 	"github.com/deputy-id/deputy/internal/tlsfiles"
+	"github.com/deputy-id/deputy/login"
 	"github.com/deputy-id/deputy/node"
 	"github.com/deputy-id/deputy/outbound"
 	"github.com/deputy-id/deputy/policy"
 	"github.com/deputy-id/deputy/proofs"
+	"github.com/deputy-id/deputy/web"
 )
 
 // Options are what a server needs besides its configuration; each has a default.
@@ -201,12 +203,14 @@ func (s *Server) openNode(o Options) error {
 }
 
 func (s *Server) openAPI(o Options) (err error) {
+	pages := web.New(web.Options{NodeID: s.config.NodeID, Clock: s.clock, Logger: s.logger}, login.Section())
 	s.api, err = api.New(s.node.WithPorts(api.Options{
 		Policy: policy.NewEngine(), RemoteKeys: s.remoteKeys, Providers: s.outbound, DemoSignIn: o.DemoSignIn, Clock: s.clock,
 		Introspections:    api.Introspections(s.config.Audit.Introspections),
 		UnrecordedAnswers: s.config.Audit.Full == string(audit.FullDropAndCount),
 		Logger:            s.logger, Registerer: s.registry, Version: s.version,
 		TrustedProxies: s.config.Public.TrustedProxies,
+		Pages:          pages.Serve,
 		Limits: api.Limits{
 			RequestsPerSecond: s.config.Limits.RequestsPerSecond, ConnectionsPerAddress: s.config.Limits.ConnectionsPerAddress,
 			Streams: s.publicPort.most / 2,

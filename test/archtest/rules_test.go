@@ -45,6 +45,10 @@ var layers = []layer{
 		reason: "test certificates know nothing of their users",
 	},
 	{
+		dir:    "test/testbrowser",
+		reason: "a browser knows pages only as HTML",
+	},
+	{
 		dir:    "test/racedetector",
 		reason: "how tests were built knows nothing of what they test",
 	},
@@ -181,6 +185,16 @@ var layers = []layer{
 		reason:    "a client is linked into other people's programs; it must not bring raft, a database or an HTTP server",
 	},
 	{
+		dir:       "web",
+		mayImport: []string{"identity", "api/wire", "client"},
+		reason:    "pages have no privileges of their own, so they reach the cluster only as a client",
+	},
+	{
+		dir:       "login",
+		mayImport: []string{"identity", "api/wire", "client", "web"},
+		reason:    "the API makes every decision, so a faulty page cannot exceed its user's rights",
+	},
+	{
 		dir:       "gateway/uplink",
 		mayImport: []string{"identity", "api/wire", "client", "internal/metricset"},
 		reason:    "ending calls and acknowledging stops works the same for every protocol, so it knows none",
@@ -226,7 +240,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "server",
-		mayImport: []string{"identity", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine", "internal/tlsfiles", "internal/ops"},
+		mayImport: []string{"identity", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "web", "login", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine", "internal/tlsfiles", "internal/ops"},
 		reason:    "the composition root may hold everything below it and nothing above",
 	},
 	{
@@ -377,7 +391,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "github.com/stretchr/testify",
-		users:     []string{"test/testcluster", "test/faults", "test/testcert", "test/testgateway"},
+		users:     []string{"test/testcluster", "test/faults", "test/testbrowser", "test/testcert", "test/testgateway"},
 		alsoTests: true,
 		reason:    "it is for tests and must not end up in the binary",
 	},
@@ -428,7 +442,7 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "testing",
-		users:     []string{"test/testcluster", "test/faults", "test/virtualtime", "test/testcert", "test/testgateway"},
+		users:     []string{"test/testcluster", "test/faults", "test/virtualtime", "test/testbrowser", "test/testcert", "test/testgateway"},
 		alsoTests: true,
 		reason:    "a binary that imports testing has its flags",
 	},

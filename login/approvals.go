@@ -1,0 +1,63 @@
+package login
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/web"
+)
+
+func listApprovals(r *web.Request) error {
+	status := cmp.Or(identity.ApprovalStatus(r.FormValue("status")), identity.ApprovalPending)
+	page, err := r.API.Approvals(r.Context(), client.ApprovalFilter{Status: status, Agent: r.FormValue("agent")}, listOf(r))
+	if err != nil {
+		return err
+	}
+	return r.Render("approvals.html", page)
+}
+
+type approvalPage struct{ *wire.Approval }
+
+// Values lists the call's values, or nothing if the exact text is easier to read.
+func (p approvalPage) Values() []callValue { return callValues(p.Arguments) }
+
+// HasHidden reports whether the agent's text has characters that a person would not see.
+func (p approvalPage) HasHidden() bool {
+	hidden := web.HasHidden(p.Tool + p.TriggerReason + p.Arguments)
+	for _, v := range p.Values() {
+		hidden = hidden || web.HasHidden(v.Text)
+	}
+	return hidden
+}
+
+func showApproval(r *web.Request) error {
+	approval, err := r.API.Approval(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return r.Render("approval.html", approvalPage{approval})
+}
+
+func decideApproval(r *web.Request) error {
+	decide, id := r.API.Deny, r.PathValue("id")
+	approve := r.PostFormValue("decision") == "approve"
+	if approve {
+		decide = r.API.Approve
+	} else if r.PostFormValue("decision") != "deny" {
+		return web.Invalid("decision", "must be approve or deny")
+	}
+	if _, failure := decide(r.Context(), id, strings.TrimSpace(r.PostFormValue("note"))); failure != nil {
+		a, err := r.API.Approval(r.Context(), id)
+		if err != nil {
+			return failure
+		}
+		// A second click finds the same decision already made.
+		if repeated := !a.DecidedAt.IsZero() && approve == (a.Status != identity.ApprovalDenied); !repeated {
+			return r.Reject(failure, "approval.html", approvalPage{a})
+		}
+	}
+	return r.Redirect(web.Path(approvalsPath, id))
+}
