@@ -83,6 +83,8 @@ type Options struct {
 
 	// Pages serves /console and the consent page. Optional.
 	Pages PageHandler
+	// ClientDocuments fetches the metadata of OAuth clients. Optional: admins must paste it.
+	ClientDocuments DocumentFetcher
 
 	// TrustedProxies are the peers whose X-Forwarded-For is believed. Optional: none.
 	TrustedProxies []netip.Prefix
@@ -116,6 +118,7 @@ type API struct {
 	readWait   time.Duration // tests may have more patience
 	anonymous  *anonymousRefusals
 	mintGate   mintGate
+	barrier    barrier
 	started    identity.Instant
 	parsedKeys parsedKeys
 	urls       atomic.Pointer[accepted]

@@ -86,7 +86,11 @@ type candidate struct {
 // candidates are the agent and the application of a name, as far as they may be clients here.
 func (c *Call) candidates(name string, kinds clientKind) (found []candidate) {
 	if kinds&clientAgent != 0 {
-		if agent, ok := c.view.Agent(name); ok {
+		agent, ok := c.view.Agent(name)
+		if !ok {
+			agent, ok = c.view.OAuthClient(name)
+		}
+		if ok {
 			found = append(found, candidate{caller{Agent: agent}, agent.Credentials})
 		}
 	}

@@ -140,7 +140,7 @@ func (a *API) recordOutcome(c *Call, refusal error) error {
 	}
 	switch {
 	case c.caller.ID() == "":
-		if code == identity.CodeUnauthenticated || code == identity.CodeProofInvalid {
+		if code == identity.CodeUnauthenticated || code == identity.CodeProofInvalid || code == identity.CodeDelegationMissing {
 			a.anonymous.note(c, code)
 		}
 		return refusal

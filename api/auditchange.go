@@ -41,7 +41,7 @@ const DryRunDetail = "dry run, nothing was changed;"
 // fillChange fills in what was changed, and how that went.
 func (c *Call) fillChange(r *audit.Record) {
 	if c.caller.Agent != nil {
-		r.Agent = c.caller.Agent.Name
+		r.Agent, r.Principal = c.caller.Agent.Name, c.Audit.User
 	}
 	c.Audit.FillClaims(r, c.Audit.Claims)
 	r.Target = c.targetOfChange()

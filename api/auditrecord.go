@@ -103,6 +103,9 @@ func (c *Call) fillOutcome(r *audit.Record, code identity.Code) {
 			return
 		}
 		c.fillChange(r)
+		if c.route.Path == ConsentsPath {
+			c.fillConsent(r)
+		}
 		if r.Kind == audit.KindApproval {
 			c.fillApproval(r)
 		}

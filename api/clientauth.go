@@ -152,6 +152,8 @@ func unknownClient(format string, args ...any) error {
 func (c *Call) identifyAsker() error {
 	scheme, rest := Authorization(c.ctx)
 	switch {
+	case EqualFold(scheme, schemeHolder) && c.origin != nil:
+		return c.identifyInnerHolder()
 	case EqualFold(scheme, "basic"):
 		return c.identifyBasic(clientAgent|clientApplication, "client")
 	case EqualFold(scheme, "bearer") && bytes.IndexByte(rest, ' ') > 0: // see ownCredential
@@ -173,6 +175,9 @@ func Bit(b bool) int {
 // IdentifyEnder finds who may end sessions: a client, or the holder of an API token, which nodes of the first release
 // don't take here.
 func (c *Call) IdentifyEnder() error {
+	if c.isPublicClient() {
+		return c.IdentifyHolder()
+	}
 	scheme, _ := Authorization(c.ctx)
 	if c.view.Format() < 2 || !EqualFold(scheme, "ssws") && !EqualFold(scheme, "bearer") {
 		return c.identifyEither()

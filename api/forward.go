@@ -138,6 +138,9 @@ func (c *Call) envelope() *envelope {
 	if c.account != nil {
 		e.headers = append(e.headers, header{headerAccount, string(EncodeJSON(c.account))})
 	}
+	if key := c.Session.Request.Confirmation; key != "" {
+		e.headers = append(e.headers, header{headerProvenKey, key})
+	}
 	for _, name := range forwardedHeaders {
 		value := string(c.ctx.Request.Header.Peek(name))
 		switch name {

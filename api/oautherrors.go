@@ -15,6 +15,9 @@ type OAuthRefusal struct {
 // OAuthError gives an error its OAuth name, such as invalid_grant.
 func OAuthError(name string, err *identity.Error) *OAuthRefusal { return &OAuthRefusal{err, name} }
 
+// Name is the value of the error parameter.
+func (r *OAuthRefusal) Name() string { return r.name }
+
 func (r *OAuthRefusal) Error() string { return r.err.Error() }
 
 func (r *OAuthRefusal) Unwrap() error { return r.err }

@@ -52,6 +52,9 @@ func (a *API) runSubrequest(c *Call, s *subrequest) (outcome, error) {
 	sub.api, sub.ctx, sub.route, sub.id = a, &inner, &route, c.id
 	sub.lease, sub.now, sub.view, sub.nested = c.lease, c.now, c.view, true
 	sub.caller, sub.identify, sub.source = c.caller, (*Call).identifyAsker, c.source
+	if c.isPublicClient() {
+		sub.payer, sub.identify = c.payer, (*Call).identifyInnerHolder
+	}
 	if s.grantor != nil {
 		inner.Request.Header.Set(fasthttp.HeaderAuthorization, "Bearer "+string(s.grantor.assertion))
 		sub.caller, sub.payer, sub.identify = s.grantor.caller(), c.QuotaKey(), (*Call).identifyGrantor
@@ -108,6 +111,9 @@ func refusalIn(answer *reply) error {
 // came, a secret of the form as HTTP Basic, and a client assertion as a bearer token. That of a platform does not name the client,
 // whose name goes before it.
 func (c *Call) ownCredential() string {
+	if c.isPublicClient() {
+		return schemeHolder + " " + c.HeldToken()
+	}
 	form := &c.form
 	if scheme, _ := Authorization(c.ctx); len(scheme) > 0 {
 		return string(c.ctx.Request.Header.Peek(fasthttp.HeaderAuthorization))

@@ -53,7 +53,7 @@ func denies(b Body) bool {
 	case SetPrincipalStatus:
 		return b.Status != identity.StatusActive
 	case KillAgent, DeleteAgent, KillPrincipal, DeletePrincipal, RemoveCredential, WithdrawDelegation, Revoke, DeleteAPIToken, DistrustIssuer,
-		DeleteJoinToken, BarMember, RemoveMember, RotateKey, RotateGossip, Recover, BeginRestore, Import, EndRestore, OpenMinting:
+		DeleteJoinToken, DeleteOAuthClient, BarMember, RemoveMember, RotateKey, RotateGossip, Recover, BeginRestore, Import, EndRestore, OpenMinting:
 		return true
 	case EndSignIns, StopPair:
 		return true
@@ -230,6 +230,14 @@ func (s *state) dispatch(b Body) (any, *identity.Error) {
 		return value(s.decideApproval(b))
 	case ConsumeApproval:
 		return value(s.consumeApproval(b))
+	case PutOAuthClient:
+		return value(s.putOAuthClient(b))
+	case DeleteOAuthClient:
+		return value(s.deleteOAuthClient(b))
+	case GrantConsent:
+		return nil, s.grantConsent(b)
+	case UseRefreshToken:
+		return nil, s.useRefreshToken(b)
 	case RegisterGateway:
 		return nil, s.registerGateway(b)
 	case DeregisterGateway:

@@ -15,6 +15,7 @@ func (s *state) agent(name string) (*agentRow, *identity.Error) {
 func (s *state) putAgent(row *agentRow) *identity.Agent {
 	row.Updated, row.Revision = s.time, s.index
 	s.agents.set(row)
+	s.indexClient(row)
 	return &row.Agent
 }
 
@@ -109,6 +110,7 @@ func (s *state) deleteAgent(b DeleteAgent) (*AgentChange, *identity.Error) {
 		s.owners.delete(named[Owner]{key: c.ID})
 	}
 	s.agents.delete(row.Name)
+	s.unindexClient(row.Name)
 	s.bury(goneAgent, row.Name)
 	return &AgentChange{Agent: &row.Agent, Handles: handles}, nil
 }

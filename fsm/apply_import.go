@@ -239,6 +239,7 @@ func (s *state) takeAgent(w *wireAgent) {
 	row.Credentials = s.takeCredentials(Owner{OwnerAgent, row.Name}, row.Credentials)
 	s.horizon.raise(row.MaxSessionSeconds, 0)
 	s.agents.set(row)
+	s.indexClient(row)
 	if generation, reason := s.stoppedAt("agt_", row.Name); generation >= row.Generation {
 		changed := *row
 		s.stopAgent(&changed, generation, true, reason)

@@ -52,7 +52,7 @@ func fills(b Body) bool {
 	case SetPrincipalStatus:
 		return b.Status == identity.StatusActive
 	case ActivatePair, CreateAgent, UpdateAgent, AddCredential, CreatePrincipal, UpdatePrincipal, CreateApplication, UpdateApplication, CreateDelegation,
-		PutPolicy, SetPolicyMode, DeletePolicy, RequestApproval:
+		PutPolicy, SetPolicyMode, DeletePolicy, RequestApproval, PutOAuthClient, GrantConsent:
 		return true
 	}
 	return false
@@ -87,7 +87,7 @@ func (s *state) forgetImported() {
 	s.seed = empty.seed
 	s.agents, s.principals, s.accounts = empty.agents, empty.principals, empty.accounts
 	s.applications, s.audiences, s.resources = empty.applications, empty.audiences, empty.resources
-	s.scopes, s.owners = empty.scopes, empty.owners
+	s.scopes, s.owners, s.clientURLs = empty.scopes, empty.owners, empty.clientURLs
 	s.delegations, s.bars, s.gone = empty.delegations, empty.bars, nil
 	if s.restoring == nil {
 		return

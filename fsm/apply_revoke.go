@@ -77,7 +77,7 @@ func (s *state) end(h identity.Handle, replay bool, reason string) (known bool, 
 		}
 		return ok, nil
 	case identity.PrefixCredential:
-		return s.dropCredential(text), nil
+		return s.dropCredential(text) || s.endChain(text), nil
 	case identity.PrefixAPIToken:
 		if s.format >= 2 {
 			s.endUnused(func(by string) bool { return by == text })

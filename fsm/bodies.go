@@ -140,7 +140,7 @@ func (b CreateApplication) since() Format { return applicationSince(&b.Applicati
 func (b UpdateApplication) since() Format { return applicationSince(&b.Application) }
 
 func applicationSince(a *identity.Application) Format {
-	if a.HashedHandles || a.SigningAlg != "" || len(a.Addresses) > 0 || len(a.Arguments) > 0 {
+	if a.HashedHandles || a.SigningAlg != "" || len(a.Addresses) > 0 || len(a.Arguments) > 0 || len(a.ScopeDescriptions) > 0 {
 		return 2
 	}
 	return FirstFormat
@@ -288,6 +288,38 @@ type PublishKey struct {
 // *identity.SigningKey.
 type RetireKey struct {
 	KID string `codec:"k"`
+}
+
+// PutOAuthClient registers an agent as a client. With Create, it creates the agent too. Value: *identity.Agent.
+type PutOAuthClient struct {
+	Name       string               `codec:"n"`
+	Client     identity.OAuthClient `codec:"c"`
+	Create     *identity.Agent      `codec:"a,omitempty"`
+	IfRevision uint64               `codec:"r,omitempty"`
+}
+
+// DeleteOAuthClient removes a registration and ends the agent's generation. Value: *AgentChange.
+type DeleteOAuthClient struct {
+	Name       string `codec:"n"`
+	Reason     string `codec:"re,omitempty"`
+	IfRevision uint64 `codec:"r,omitempty"`
+}
+
+// GrantConsent writes a delegation and starts a refresh chain, once for each form. The chain has the generations that the
+// proposer saw, and the id for a new delegation. Value: nil.
+type GrantConsent struct {
+	Chain   identity.RefreshChain `codec:"c"`
+	Seconds int64                 `codec:"s"`
+}
+
+// UseRefreshToken applies the use of a code or refresh token that the proposer has verified. A replay revokes the chain and
+// returns identity.CodeRevoked. Value: nil.
+type UseRefreshToken struct {
+	Chain        string `codec:"c"`
+	Step         uint64 `codec:"s"`
+	Next         []byte `codec:"n"`           // hash of the successor
+	Confirmation string `codec:"k,omitempty"` // the DPoP key that the request has proved
+	Bind         bool   `codec:"b,omitempty"` // the successor requires that key
 }
 
 // RegisterGateway adds a gateway process for the proposing API token, or revives a forgotten one. It retires those of Replaces

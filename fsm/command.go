@@ -108,6 +108,10 @@ const (
 	TypeRegisterGateway    Type = 140
 	TypeDeregisterGateway  Type = 141
 	TypeForgetGateway      Type = 142
+	TypePutOAuthClient     Type = 170
+	TypeDeleteOAuthClient  Type = 171
+	TypeGrantConsent       Type = 172
+	TypeUseRefreshToken    Type = 173
 )
 
 // ignorable reports whether a node that does not know the command may skip it and still have the state of one

@@ -299,6 +299,7 @@ func (l *loader) file(f *frame) error {
 	s := l.state
 	for _, row := range f.agents {
 		s.agents.tree.load(named[*agentRow]{row.Name, row})
+		s.indexClient(row)
 		for _, c := range row.Credentials {
 			l.owners = append(l.owners, named[Owner]{c.ID, Owner{OwnerAgent, row.Name}})
 		}

@@ -48,7 +48,7 @@ func sizeOfValue(v any) int {
 		return sizeOfPrincipal(v.Principal) + sizeOfList(v.Handles)
 	case *identity.Application:
 		return objectSize + len(v.Name) + len(v.Description) + len(v.Audience) + len(v.Scopes) + len(v.Verification) + len(v.SigningAlg) +
-			sizeOfList(v.Tags) + sizeOfList(v.Addresses) + sizeOfArguments(v.Arguments) + sizeOfCredentials(v.Credentials)
+			sizeOfList(v.Tags) + sizeOfList(v.Addresses) + sizeOfArguments(v.Arguments) + sizeOfDescriptions(v.ScopeDescriptions) + sizeOfCredentials(v.Credentials)
 	case *record:
 		return objectSize + len(v.agent.Value()) + len(v.scopes.Value()) + len(v.origin.Value()) + len(v.by.Value()) + len(v.principal) + len(v.reason)
 	case *DelegationChange:
@@ -87,6 +87,9 @@ func sizeOfAgent(a *identity.Agent) int {
 	}
 	n := objectSize + len(a.Name) + len(a.Description) + len(a.OwnerGroup) + len(a.Type) + len(a.DefaultScopes) + len(a.Status) +
 		sizeOfList(a.Applications) + sizeOfList(a.Groups) + sizeOfCredentials(a.Credentials)
+	if c := a.Client; c != nil {
+		n += partSize + len(c.URL) + len(c.DisplayName) + sizeOfList(c.RedirectURIs)
+	}
 	if len(a.Labels) > 0 {
 		n += objectSize // of the map
 	}
@@ -159,6 +162,13 @@ func sizeOfList[T ~string | ~[]byte](list []T) int {
 		n += len(text)
 	}
 	return n
+}
+
+func sizeOfDescriptions(list []identity.ScopeDescription) (size int) {
+	for _, d := range list {
+		size += 2*entrySize + len(d.Scope) + len(d.Text)
+	}
+	return size
 }
 
 func sizeOfArguments(list []identity.Argument) (size int) {

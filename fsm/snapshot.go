@@ -60,6 +60,7 @@ const (
 	sectionSignIns
 	sectionStops
 	sectionFences
+	sectionChains
 )
 
 // wireMeta is all of the state that is not in a table.

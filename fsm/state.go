@@ -95,6 +95,7 @@ type state struct {
 	resources    *tree[named[*identity.Application]] // by the key of the audience
 	scopes       *tree[named[*identity.Application]] // by each scope it owns
 	owners       *tree[named[Owner]]                 // by credential id
+	clientURLs   *tree[named[clientURL]]             // by agent
 	policies     *tree[named[*identity.Policy]]
 
 	approvals          *tree[named[*identity.Approval]] // by id, which is by age
@@ -117,7 +118,7 @@ type state struct {
 	smallSum   uint64     // of the hashes of all rows, for the Digest
 
 	// How many rows the small tables have; memdb does not count.
-	apiTokens, members, present, keys int
+	apiTokens, members, present, keys, chains int
 
 	internal *window
 	clients  *window
@@ -144,7 +145,7 @@ func newState(set *revocation.Set) *state {
 		applications: newTable[identity.Application](), audiences: newNamed[*identity.Application](), resources: newNamed[*identity.Application](),
 		scopes: newNamed[*identity.Application](), owners: newNamed[Owner](), policies: newTable[identity.Policy](),
 		approvals: newTable[identity.Approval](), approvalsByBinding: newNamed[*identity.Approval](),
-		delegations: newRecords(seed), bars: newTree(lessBar).summed(hashBar),
+		delegations: newRecords(seed), bars: newTree(lessBar).summed(hashBar), clientURLs: newNamed[clientURL](),
 		revocations: newRevocations(), small: newSmall(), secrets: secretIndex{newHashIndex[*identity.APIToken](), seed},
 		internal: newWindow(internalAge), clients: newWindow(clientKeyAge),
 	}
@@ -165,7 +166,7 @@ func (s *state) view() *View {
 	return &View{
 		trees: &viewTrees{
 			agents: s.agents.freeze(), principals: s.principals.freeze(), applications: s.applications.freeze(),
-			audiences: s.audiences.freeze(), resources: s.resources.freeze(), scopes: s.scopes.freeze(), accounts: s.accounts.freeze(),
+			audiences: s.audiences.freeze(), resources: s.resources.freeze(), scopes: s.scopes.freeze(), accounts: s.accounts.freeze(), clientURLs: s.clientURLs.freeze(),
 			owners: s.owners.freeze(), delegations: s.delegations.byID.freeze(), delegationsByAgent: s.delegations.byAgent.freeze(),
 			delegationsByPrincipal: s.delegations.byPrincipal.freeze(), bars: s.bars.freeze(), revocations: s.revocations.freeze(),
 			policies: s.policies.freeze(), approvals: s.approvals.freeze(), approvalsByBinding: s.approvalsByBinding.freeze(),

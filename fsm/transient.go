@@ -14,6 +14,7 @@ func transientTables() []transientTable {
 		signInTable(),
 		transient(tableStops, sectionStops, (*StopRecord).key, (*StopRecord).purgeAt),
 		transient(tableFences, sectionFences, (*fenceResult).key, (*fenceResult).purgeAt),
+		chainTable(),
 	}
 }
 

@@ -71,6 +71,10 @@ var kinds = map[Type]kind{
 	TypeRequestApproval:    reads[RequestApproval]("request-approval", 1),
 	TypeDecideApproval:     reads[DecideApproval]("decide-approval", 1),
 	TypeConsumeApproval:    reads[ConsumeApproval]("consume-approval", 1),
+	TypePutOAuthClient:     reads[PutOAuthClient]("put-oauth-client", 2),
+	TypeDeleteOAuthClient:  reads[DeleteOAuthClient]("delete-oauth-client", 2),
+	TypeGrantConsent:       reads[GrantConsent]("grant-consent", 2),
+	TypeUseRefreshToken:    reads[UseRefreshToken]("use-refresh-token", 2),
 	TypeRegisterGateway:    reads[RegisterGateway]("register-gateway", 2),
 	TypeDeregisterGateway:  reads[DeregisterGateway]("deregister-gateway", 2),
 	TypeForgetGateway:      reads[ForgetGateway]("forget-gateway", 2),
@@ -246,6 +250,18 @@ func (ConsumeApproval) Type() Type { return TypeConsumeApproval }
 func (RegisterGateway) Type() Type { return TypeRegisterGateway }
 
 // Type implements Body.
+func (PutOAuthClient) Type() Type { return TypePutOAuthClient }
+
+// Type implements Body.
+func (DeleteOAuthClient) Type() Type { return TypeDeleteOAuthClient }
+
+// Type implements Body.
+func (GrantConsent) Type() Type { return TypeGrantConsent }
+
+// Type implements Body.
+func (UseRefreshToken) Type() Type { return TypeUseRefreshToken }
+
+// Type implements Body.
 func (DeregisterGateway) Type() Type { return TypeDeregisterGateway }
 
 // Type implements Body.
@@ -300,6 +316,10 @@ func (DeletePolicy) sealed()       {}
 func (RequestApproval) sealed()    {}
 func (DecideApproval) sealed()     {}
 func (ConsumeApproval) sealed()    {}
+func (PutOAuthClient) sealed()     {}
+func (DeleteOAuthClient) sealed()  {}
+func (GrantConsent) sealed()       {}
+func (UseRefreshToken) sealed()    {}
 func (RegisterGateway) sealed()    {}
 func (DeregisterGateway) sealed()  {}
 func (ForgetGateway) sealed()      {}

@@ -68,6 +68,7 @@ type viewTrees struct {
 	resources              *btree.BTreeG[named[*identity.Application]]
 	scopes                 *btree.BTreeG[named[*identity.Application]]
 	owners                 *btree.BTreeG[named[Owner]]
+	clientURLs             *btree.BTreeG[named[clientURL]]
 	policies               *btree.BTreeG[named[*identity.Policy]]
 	approvals              *btree.BTreeG[named[*identity.Approval]]
 	approvalsByBinding     *btree.BTreeG[named[*identity.Approval]]

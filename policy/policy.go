@@ -35,6 +35,9 @@ type Request struct {
 	Principal  *identity.Principal // nil: an autonomous run
 	Delegation *identity.Delegation
 
+	// ClientCredential authenticated the client if Credential is a refresh chain. Such a delegation has no lender handle, so it fits.
+	ClientCredential string
+
 	// Parent is the session that a sub-agent's hop starts from, nil if this is no hop. The hop acts for the
 	// parent's principal, under the parent's delegation.
 	Parent        *identity.Session

@@ -406,6 +406,9 @@ func listHandles(r *Request, g *Grant) *identity.Error {
 	if s.Credential != "" {
 		g.addHandle(identity.CredentialHandle(s.Credential))
 	}
+	if r.ClientCredential != "" {
+		g.addHandle(identity.CredentialHandle(r.ClientCredential))
+	}
 	if lent != "" {
 		g.addHandle(lent)
 	}

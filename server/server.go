@@ -205,7 +205,7 @@ func (s *Server) openNode(o Options) error {
 func (s *Server) openAPI(o Options) (err error) {
 	pages := web.New(web.Options{NodeID: s.config.NodeID, Clock: s.clock, Logger: s.logger}, login.Section())
 	s.api, err = api.New(s.node.WithPorts(api.Options{
-		Policy: policy.NewEngine(), RemoteKeys: s.remoteKeys, Providers: s.outbound, DemoSignIn: o.DemoSignIn, Clock: s.clock,
+		Policy: policy.NewEngine(), RemoteKeys: s.remoteKeys, ClientDocuments: s.outbound, Providers: s.outbound, DemoSignIn: o.DemoSignIn, Clock: s.clock,
 		Introspections:    api.Introspections(s.config.Audit.Introspections),
 		UnrecordedAnswers: s.config.Audit.Full == string(audit.FullDropAndCount),
 		Logger:            s.logger, Registerer: s.registry, Version: s.version,

@@ -2,6 +2,8 @@ package admin
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/deputy-id/deputy/api"
 	"github.com/deputy-id/deputy/api/wire"
@@ -53,10 +55,14 @@ func applicationOf(r *wire.ApplicationRequest, signing identity.SigningAlg, now 
 	for _, a := range r.Arguments {
 		arguments = append(arguments, identity.Argument(a))
 	}
+	var descriptions []identity.ScopeDescription
+	for _, scope := range slices.Sorted(maps.Keys(r.ScopeDescriptions)) {
+		descriptions = append(descriptions, identity.ScopeDescription{Scope: scope, Text: r.ScopeDescriptions[scope]})
+	}
 	return identity.Application{
 		Name: r.Name, Description: r.Description, Audience: r.Audience, Scopes: r.Scopes,
 		Tags: sortedSet(r.Tags), Verification: verification, HashedHandles: r.HashedHandles, Created: now,
-		SigningAlg: signingAlgOf(r.SigningAlg, signing), Addresses: sortedSet(r.Addresses), Arguments: arguments,
+		SigningAlg: signingAlgOf(r.SigningAlg, signing), Addresses: sortedSet(r.Addresses), Arguments: arguments, ScopeDescriptions: descriptions,
 	}
 }
 
@@ -67,12 +73,21 @@ func showArguments(declared []identity.Argument) (shown []wire.DeclaredArgument)
 	return shown
 }
 
+func showScopeDescriptions(a *identity.Application) map[string]string {
+	shown := map[string]string{}
+	for _, d := range a.ScopeDescriptions {
+		shown[d.Scope] = d.Text
+	}
+	return shown
+}
+
 func showApplication(a *identity.Application) wire.Application {
 	shown := wire.Application{
 		ID: a.Name, Name: a.Name, Description: a.Description, Audience: a.Audience, Scopes: a.Scopes, Tags: api.NonNil(a.Tags),
 		Verification: a.Verification, HashedHandles: a.HashedHandles, Credentials: showCredentials(a.Credentials),
 		CreatedAt: a.Created, UpdatedAt: a.Updated, Revision: a.Revision,
 		SigningAlg: cmp.Or(a.SigningAlg, identity.EdDSA), Addresses: a.Addresses, Arguments: showArguments(a.Arguments),
+		ScopeDescriptions: showScopeDescriptions(a),
 	}
 	if a.SigningFrom > a.Updated {
 		shown.SigningAlgFrom = a.SigningFrom
@@ -107,7 +122,7 @@ func (a *handlers) updateApplication(c *api.Call, current *identity.Application)
 	request, ifRevision, err := readUpdate(c, wire.ApplicationRequest{
 		Name: current.Name, Description: current.Description, Audience: current.Audience, Scopes: current.Scopes,
 		Tags: current.Tags, Verification: current.Verification, HashedHandles: current.HashedHandles, SigningAlg: current.SigningAlg,
-		Addresses: current.Addresses, Arguments: showArguments(current.Arguments),
+		Addresses: current.Addresses, Arguments: showArguments(current.Arguments), ScopeDescriptions: showScopeDescriptions(current),
 	}, current.Revision)
 	if err != nil {
 		return err
@@ -115,6 +130,9 @@ func (a *handlers) updateApplication(c *api.Call, current *identity.Application)
 	if request.Name != current.Name {
 		return api.InvalidField("/name", "is %q; an application's name is its id and can't change from %q", request.Name, current.Name)
 	}
+	maps.DeleteFunc(request.ScopeDescriptions, func(scope, _ string) bool { // a removed scope takes its description along
+		return current.Scopes.Contains(scope) && !request.Scopes.Contains(scope)
+	})
 	application := applicationOf(&request, current.SigningAlg, c.Now())
 	if err := application.Validate(); err != nil {
 		return err

@@ -21,7 +21,7 @@ func Routes(frame *api.API) ([]api.Route, error) {
 	a := &handlers{API: frame}
 	return slices.Concat(
 		a.agentRoutes(), a.principalRoutes(), a.applicationRoutes(), a.delegationRoutes(), a.userRoutes(), a.sessionRoutes(),
-		a.pairRoutes(), a.myAgentRoutes(), a.fenceRoutes(),
+		a.pairRoutes(), a.myAgentRoutes(), a.fenceRoutes(), a.oauthClientRoutes(),
 		a.revocationRoutes(), a.approvalRoutes(), a.policyRoutes(), a.issuerRoutes(), a.signInRoutes(), a.clusterRoutes(),
 		a.memberRoutes(), a.joinTokenRoutes(), a.backupRoutes(), a.apiTokenRoutes(), a.settingsRoutes(), a.gatewayRoutes(),
 	), nil

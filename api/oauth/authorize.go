@@ -21,14 +21,14 @@ const signInPage = `<!doctype html>
 <title>You can't sign in here</title>
 <style>body{font:16px/1.5 system-ui,sans-serif;max-width:36em;margin:4em auto;padding:0 1em}</style>
 <h1>You can't sign in here</h1>
-<p>A program has sent you to Deputy to sign in, so that it may act for you. Deputy signs in agents, not people. Nothing has
+<p>A program has sent you to Deputy to sign in, so that it may act for you. That works once an admin has finished the upgrade of this cluster. Nothing has
 changed, and you can close this page.</p>
 <p>If you run the program, give it an agent's credentials (<code>deputy agent credential create NAME</code>) and set it to the
 grant <code>client_credentials</code>. The error is <code>unsupported_response_type</code>.</p>
 </html>
 `
 
-// authorizationEndpoint is GET /oauth2/authorize, without which many libraries refuse the metadata. It never redirects, as no
+// authorizationEndpoint serves GET /oauth2/authorize until the upgrade is finished; then package login takes over. It never redirects, as no
 // redirect URI is registered (RFC 6749 section 4.1.2.1).
 func (a *handlers) authorizationEndpoint(c *api.Call) error {
 	wantsPage := bytes.Contains(c.HTTP().Request.Header.Peek(fasthttp.HeaderAccept), []byte(api.MediaHTML))

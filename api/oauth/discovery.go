@@ -59,14 +59,14 @@ func (a *handlers) metadata(c *api.Call) error {
 	c.HTTP().Response.SetStatusCode(fasthttp.StatusOK)
 	c.HTTP().Response.Header.SetContentType(api.ContentTypeJSON)
 	c.HTTP().Response.Header.Set(fasthttp.HeaderCacheControl, "public, max-age=300")
-	c.HTTP().Response.SetBodyRaw(api.EncodeJSON(wire.Metadata{
+	metadata := wire.Metadata{
 		Issuer:                issuer,
 		AuthorizationEndpoint: base + authorizePath,
 		TokenEndpoint:         base + api.TokenPath,
 		JWKSURI:               base + "/.well-known/jwks.json",
 		IntrospectionEndpoint: base + "/oauth2/introspect",
 		RevocationEndpoint:    base + "/oauth2/revoke",
-		// Libraries refuse metadata without it. The endpoint says that people can't sign in.
+		// Libraries refuse metadata without it, even if they use another grant.
 		ResponseTypesSupported:           []string{"code"},
 		GrantTypesSupported:              []string{grantClientCredentials, grantExchange, grantJWTBearer, grantCIBA},
 		TokenEndpointAuthMethods:         methods,
@@ -89,6 +89,19 @@ func (a *handlers) metadata(c *api.Call) error {
 		SubjectTypes:                   []string{"public"},
 		IDTokenAlgorithms:              api.Words(identity.SigningAlgs()...),
 		IntrospectionSigningAlgorithms: api.Words(identity.SigningAlgs()...),
-	}))
+	}
+	offerConsent(c, &metadata)
+	c.HTTP().Response.SetBodyRaw(api.EncodeJSON(metadata))
 	return nil
+}
+
+// offerConsent lists the authorization code flow once a client can use it.
+func offerConsent(c *api.Call, m *wire.Metadata) {
+	if len(c.View().OAuthClients("", 1)) == 0 {
+		return
+	}
+	m.GrantTypesSupported = append(m.GrantTypesSupported, api.GrantCode, api.GrantRefresh)
+	m.RevocationEndpointAuthMethods = slices.Concat(m.RevocationEndpointAuthMethods, []string{"none"})
+	m.TokenEndpointAuthMethods = m.RevocationEndpointAuthMethods
+	m.ResponseModes, m.IssuerInResponse, m.ClientDocuments = []string{"query"}, true, true
 }

@@ -18,6 +18,9 @@ func (a *handlers) revokeToken(c *api.Call) error {
 	if err != nil {
 		return err
 	}
+	if _, ok := identity.ParseRefreshToken(c.HeldToken()); ok && c.View().Format() >= 2 {
+		return a.revokeChain(c)
+	}
 	if claims == nil {
 		// Nothing to do, if this node knows all keys and revocations that it should.
 		if err := a.RequireLease(c); err != nil {
@@ -47,6 +50,9 @@ func mayEnd(c *api.Call, t *tokens.Claims) bool {
 	}
 	if c.Caller().Application != nil {
 		return t.HasAudience(c.Caller().Application.Audience)
+	}
+	if c.Caller().Agent == nil { // a public client with another client's token
+		return false
 	}
 	name := c.Caller().Agent.Name
 	if t.ClientID == name || (t.Principal() == "" && t.Subject == name) {

@@ -11,12 +11,14 @@ import (
 
 type handlers struct {
 	*api.API
-	paces paces
+	paces     paces
+	documents clientDocuments
 }
 
 // Routes is this package's api.Module.
 func Routes(frame *api.API) ([]api.Route, error) {
-	return (&handlers{API: frame}).routes(), nil
+	a := &handlers{API: frame}
+	return append(a.routes(), a.consentRoutes()...), nil
 }
 
 func (a *handlers) routes() []api.Route {
@@ -27,7 +29,7 @@ func (a *handlers) routes() []api.Route {
 		},
 		{
 			Method: "POST", Path: "/oauth2/token", Name: "token", Kind: api.KindOAuth, Media: api.MediaForm, Request: wire.TokenRequest{}, Response: wire.Token{}, Status: 200,
-			Summary: "Mint a token (RFC 6749: client_credentials; RFC 8693: token exchange; OpenID Connect CIBA)", Handler: a.token,
+			Summary: "Mint a token (RFC 6749: client_credentials, authorization_code, refresh_token; RFC 8693: token exchange; OpenID Connect CIBA)", Handler: a.token,
 		},
 		{
 			Method: "POST", Path: "/oauth2/introspect", Name: "introspect", Kind: api.KindOAuth, Media: api.MediaForm, Request: wire.IntrospectionForm{}, Response: wire.Introspection{}, Status: 200, Signed: wire.ContentTypeIntrospection,
@@ -49,7 +51,7 @@ func (a *handlers) routes() []api.Route {
 		},
 		{
 			Method: "POST", Path: "/oauth2/revoke", Name: "revokeToken", Kind: api.KindOAuth, Media: api.MediaForm, Request: wire.TokenForm{}, Status: 200,
-			Summary: "Revoke a token's session (RFC 7009)", Handler: a.revokeToken,
+			Summary: "Revoke a token's session, or a refresh token's chain (RFC 7009)", Handler: a.revokeToken,
 		},
 		{
 			Method: "POST", Path: api.BackchannelPath, Name: "backchannelAuthentication", Kind: api.KindOAuth, Media: api.MediaForm, Request: wire.BackchannelRequest{}, Response: wire.Backchannel{}, Status: 200,
@@ -57,8 +59,8 @@ func (a *handlers) routes() []api.Route {
 		},
 		{
 			Method: "GET", Path: authorizePath, Name: "authorize", Kind: api.KindPublic, Produces: api.MediaHTML, Status: 200,
-			Query:   []api.Param{{Name: "response_type", Doc: "none is supported", Type: "string"}},
-			Summary: "Show that sign-in is not available; no response type is supported", Handler: a.authorizationEndpoint,
+			Query:   authorizationParams(),
+			Summary: "Ask the user for consent in a browser (RFC 6749 section 4.1, with PKCE)", Handler: a.authorizationEndpoint,
 		},
 		{
 			Method: "GET", Path: "/.well-known/jwks.json", Name: "jwks", Kind: api.KindPublic, Response: wire.JWKS{}, Status: 200, Unchanged: true, Open: true,

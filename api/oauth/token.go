@@ -23,6 +23,9 @@ func (a *handlers) token(c *api.Call) error {
 		return err
 	}
 	c.Audit.Kind = audit.KindMint
+	if grant := api.TextOf(c.Form().Value(api.FormGrantType)); (grant == api.GrantCode || grant == api.GrantRefresh) && c.View().Format() >= 2 {
+		return a.tokenFromChain(c)
+	}
 	if err := a.Authenticate(c, (*api.Call).IdentifyAgent); err != nil {
 		return err
 	}
@@ -53,9 +56,8 @@ func (a *handlers) grantToken(c *api.Call, findSubject func(*api.Call) error, fi
 	if err := readTerms(c); err != nil {
 		return err
 	}
-	c.Session.Request.TriggerReason, c.Session.ApprovalID = c.FormText(api.FormTriggerReason), c.FormText(formApprovalID)
-	if n := len(c.Session.Request.TriggerReason); n > identity.MaxReasonLength {
-		return api.InvalidParameter(api.FormTriggerReason, "has %d bytes; at most %d are allowed", n, identity.MaxReasonLength)
+	if err := readPurpose(c); err != nil {
+		return err
 	}
 	if err := a.bindToProof(c); err != nil {
 		return err
@@ -66,6 +68,15 @@ func (a *handlers) grantToken(c *api.Call, findSubject func(*api.Call) error, fi
 		}
 	}
 	return a.issue(c, fasthttp.StatusOK, fields)
+}
+
+// readPurpose reads the reason for the session, and the approval that the client names.
+func readPurpose(c *api.Call) error {
+	c.Session.Request.TriggerReason, c.Session.ApprovalID = c.FormText(api.FormTriggerReason), c.FormText(formApprovalID)
+	if n := len(c.Session.Request.TriggerReason); n > identity.MaxReasonLength {
+		return api.InvalidParameter(api.FormTriggerReason, "has %d bytes; at most %d are allowed", n, identity.MaxReasonLength)
+	}
+	return nil
 }
 
 // readTerms reads the scopes, audience and duration that the calling agent requests.

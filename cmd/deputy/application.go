@@ -56,6 +56,7 @@ func applicationForm() *form {
 	f.field("arguments", (*declarations)(&r.Arguments), "argument",
 		"argument that policies may read; TYPE is string, bool, long, decimal or set, optionally with ,required or ,nullable and ,path ,query or ,form (repeatable)")
 	f.field("scopes", &r.Scopes, "scope", "scope that the application owns (repeatable)")
+	f.field("scope_descriptions", (*scopeDescriptions)(&r.ScopeDescriptions), "describe-scope", "SCOPE=TEXT for the consent page (repeatable; other descriptions remain)")
 	f.field("tags", (*names)(&r.Tags), "tag", "tag for policies, such as production-write (repeatable)")
 	f.field("verification", (*string)(&r.Verification), "verification", "how the application verifies tokens: online or offline",
 		string(identity.VerifyOnline), string(identity.VerifyOffline))
@@ -74,6 +75,7 @@ func (a *app) showApplication(p *wire.Application) error {
 		s.field("Addresses", joined(p.Addresses))
 		s.field("Arguments", (*declarations)(&p.Arguments).String())
 		s.field("Scopes", string(p.Scopes))
+		s.field("In words", (*scopeDescriptions)(&p.ScopeDescriptions).String())
 		s.field("Tags", joined(p.Tags))
 		s.field("Verification", string(p.Verification))
 		if p.HashedHandles {
