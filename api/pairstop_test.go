@@ -27,9 +27,9 @@ func TestPairStopBlocksOneUserUntilActivation(t *testing.T) {
 	active := func(s wire.Session) bool { return l.n.introspect("gmail", l.application, s.AccessToken).Active }
 
 	request := wire.KillRequest{Principal: "USER@company.com", Reason: "stolen laptop"}
-	l.n.send("POST", killInbox, `{"principal":""}`).refused(identity.CodeValidation)
+	l.n.send("POST", killInbox, `{"principal":""}`).refused(identity.CodeInvalid)
 	l.n.send("POST", killInbox, `{"principal":"usr@company.com"}`).refused(identity.CodeNotFound)
-	l.n.send("POST", "/api/v1/principals/user@company.com/revoke", request).refused(identity.CodeValidation)
+	l.n.send("POST", "/api/v1/principals/user@company.com/revoke", request).refused(identity.CodeInvalid)
 	require.Equal(t, 2, ok[wire.Kill](l.n.send("POST", killInbox+"?dry_run=true", nil), 200).Principals)
 	plan := ok[wire.Kill](l.n.send("POST", killInbox+"?dry_run=true", request), 200)
 	require.Equal(t, []string{"user+tag@company.com"}, plan.Similar)
