@@ -200,6 +200,9 @@ func binaryBody() object {
 }
 
 func security(r *Route) []object {
+	if r.Path == LoginTokenPath {
+		return []object{} // the code is in the body
+	}
 	if r.User {
 		return []object{{"user": []string{}}}
 	}

@@ -244,6 +244,10 @@ func (s *state) dispatch(b Body) (any, *identity.Error) {
 		return nil, s.deregisterGateway(b)
 	case ForgetGateway:
 		return nil, s.forgetGateway(b)
+	case DecideLogin:
+		return nil, s.decideLogin(b)
+	case RedeemLogin:
+		return nil, s.redeemLogin(b)
 	default:
 		return nil, invalid("a %s is not allowed here", b.Type())
 	}

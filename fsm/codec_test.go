@@ -73,6 +73,8 @@ func samples() []Command {
 		PutPolicy{Policy: testPolicy("hops"), IfRevision: 2, IfAbsent: true},
 		SetPolicyMode{ID: "hops", Mode: identity.PolicyMonitor, IfRevision: 2},
 		DeletePolicy{ID: "hops", IfRevision: 2},
+		DecideLogin{ID: "code", From: "tok_1", Allow: true, Salt: "s"},
+		RedeemLogin{ID: "code", SignIn: "tok_2", Hash: secret(2)},
 		RequestApproval{testApproval(1, "triage", "b1")},
 		DecideApproval{ID: approvalID(1), Approve: true, Note: "agreed in INC-7"},
 		ConsumeApproval{ID: approvalID(1), Agent: "triage", Binding: "b1", For: testID(identity.PrefixSession, 1)},
@@ -130,7 +132,7 @@ func TestReleasedNumbersKeepTheirMeaning(t *testing.T) {
 		}
 		byFormat[k.since][typ] = k.name
 	}
-	require.Equal(t, map[Type]string{52: "stop-pair", 53: "activate-pair", 61: "save-fence", 88: "delete-join-token", 140: "register-gateway", 141: "deregister-gateway", 142: "forget-gateway"}, byFormat[2])
+	require.Equal(t, map[Type]string{52: "stop-pair", 53: "activate-pair", 61: "save-fence", 88: "delete-join-token", 140: "register-gateway", 141: "deregister-gateway", 142: "forget-gateway", 180: "decide-login", 181: "redeem-login"}, byFormat[2])
 	require.Equal(t, map[Type]string{
 		1: "batch", 2: "tick", 3: "purge", 4: "put-settings", 10: "create-agent", 11: "update-agent", 12: "set-agent-status",
 		13: "kill-agent", 14: "delete-agent", 20: "add-credential", 21: "remove-credential", 30: "create-principal",

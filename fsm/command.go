@@ -108,6 +108,8 @@ const (
 	TypeRegisterGateway    Type = 140
 	TypeDeregisterGateway  Type = 141
 	TypeForgetGateway      Type = 142
+	TypeDecideLogin        Type = 180
+	TypeRedeemLogin        Type = 181
 	TypePutOAuthClient     Type = 170
 	TypeDeleteOAuthClient  Type = 171
 	TypeGrantConsent       Type = 172

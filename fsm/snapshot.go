@@ -61,6 +61,7 @@ const (
 	sectionStops
 	sectionFences
 	sectionChains
+	sectionLogins
 )
 
 // wireMeta is all of the state that is not in a table.

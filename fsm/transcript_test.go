@@ -328,6 +328,8 @@ func everyBody() []Body {
 		ForgetGateway{},
 		Purge{},
 		PutSettings{},
+		DecideLogin{},
+		RedeemLogin{},
 		CreateAgent{},
 		UpdateAgent{},
 		SetAgentStatus{},

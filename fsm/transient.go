@@ -15,6 +15,7 @@ func transientTables() []transientTable {
 		transient(tableStops, sectionStops, (*StopRecord).key, (*StopRecord).purgeAt),
 		transient(tableFences, sectionFences, (*fenceResult).key, (*fenceResult).purgeAt),
 		chainTable(),
+		transient(tableLogins, sectionLogins, func(l *Login) string { return l.ID }, (*Login).purgeAt),
 	}
 }
 

@@ -78,6 +78,8 @@ var kinds = map[Type]kind{
 	TypeRegisterGateway:    reads[RegisterGateway]("register-gateway", 2),
 	TypeDeregisterGateway:  reads[DeregisterGateway]("deregister-gateway", 2),
 	TypeForgetGateway:      reads[ForgetGateway]("forget-gateway", 2),
+	TypeDecideLogin:        reads[DecideLogin]("decide-login", 2),
+	TypeRedeemLogin:        reads[RedeemLogin]("redeem-login", 2),
 }
 
 // decodeBody reads the body of one type. The types that kinds lacks are unknown to this build.

@@ -91,6 +91,7 @@ func (a *handlers) metadata(c *api.Call) error {
 		IntrospectionSigningAlgorithms: api.Words(identity.SigningAlgs()...),
 	}
 	offerConsent(c, &metadata)
+	offerDeviceGrant(c, &metadata)
 	c.HTTP().Response.SetBodyRaw(api.EncodeJSON(metadata))
 	return nil
 }

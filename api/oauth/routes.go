@@ -5,6 +5,8 @@
 package oauth
 
 import (
+	"slices"
+
 	"github.com/deputy-id/deputy/api"
 	"github.com/deputy-id/deputy/api/wire"
 )
@@ -18,7 +20,7 @@ type handlers struct {
 // Routes is this package's api.Module.
 func Routes(frame *api.API) ([]api.Route, error) {
 	a := &handlers{API: frame}
-	return append(a.routes(), a.consentRoutes()...), nil
+	return slices.Concat(a.routes(), a.consentRoutes(), a.loginRoutes()), nil
 }
 
 func (a *handlers) routes() []api.Route {

@@ -22,6 +22,9 @@ func (a *handlers) token(c *api.Call) error {
 	if err := c.ReadForm(); err != nil {
 		return err
 	}
+	if string(c.Form().Value(api.FormGrantType)) == wire.GrantDevice && c.View().Format() >= 2 {
+		return a.tokenForDevice(c)
+	}
 	c.Audit.Kind = audit.KindMint
 	if grant := api.TextOf(c.Form().Value(api.FormGrantType)); (grant == api.GrantCode || grant == api.GrantRefresh) && c.View().Format() >= 2 {
 		return a.tokenFromChain(c)

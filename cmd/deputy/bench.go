@@ -78,6 +78,8 @@ func (a *app) benchRemote(r *bench.Remote, nodes []string) error {
 	}
 	if r.Trust != nil {
 		o.Transport = &http.Transport{TLSClientConfig: r.Trust}
+	} else if ofProfile, ok := o.Transport.(*http.Transport); ok {
+		r.Trust = ofProfile.TLSClientConfig
 	}
 	r.Token = o.Token
 	r.Client, err = newClient(o)

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
@@ -197,11 +196,7 @@ func (a *app) runOptions(o *bench.DriveOptions, f *runFlags) (err error) {
 		return usagef("--wait is %q; it must be %s or %s", f.wait, wire.WaitCommitted, wire.WaitFenced)
 	}
 	if f.caFile != "" {
-		ca, err := os.ReadFile(f.caFile)
-		if err == nil {
-			o.Trust, err = bench.Trusting(ca)
-		}
-		if err != nil {
+		if o.Trust, err = readCAFile(f.caFile); err != nil {
 			return fmt.Errorf("reading --ca-file %s: %w", f.caFile, err)
 		}
 	}

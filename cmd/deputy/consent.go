@@ -23,11 +23,11 @@ func (a *app) consentCommand() *cobra.Command {
 		func(in *input) (any, error) {
 			return nil, a.showWithdrawn(in.client.WithdrawMine(in.ctx, in.id, a.stop.reason, a.stop.options()...))
 		})
-	return group(&cobra.Command{Use: "consent", Short: "Manage your own delegations with your ID token"},
+	return group(&cobra.Command{Use: "consent", Short: "Manage your own delegations with your sign-in or ID token"},
 		a.asUser(consentList(r)), a.asUser(a.consentGrant()), a.asUser(withdraw))
 }
 
-// asUser makes a command authenticate with the user's ID token instead of the API token.
+// asUser makes a command authenticate with the user's ID token or sign-in instead of the API token.
 func (a *app) asUser(cmd *cobra.Command) *cobra.Command {
 	file := cmd.Flags().String("id-token-file", "", "file with an ID token from a trusted issuer, - for standard input (default $"+envIDToken+")")
 	before(cmd, func() error {
@@ -42,10 +42,13 @@ func (a *app) asUser(cmd *cobra.Command) *cobra.Command {
 				return err
 			}
 		}
-		if o.Token = strings.TrimSpace(string(token)); o.Token == "" {
-			return usagef("an ID token is required: set %s, or use --id-token-file", envIDToken)
+		if len(token) == 0 && *file == "" && a.activeProfile != nil && a.activeProfile.SignIn {
+			return nil
 		}
-		a.anonymous = false
+		if o.Token = strings.TrimSpace(string(token)); o.Token == "" {
+			return usagef("an ID token is required: set %s, or use --id-token-file, or run `deputy login`", envIDToken)
+		}
+		a.anonymous, a.activeProfile = false, nil
 		a.connected, err = newClient(o)
 		return err
 	})

@@ -209,7 +209,7 @@ func (f *execFlags) connect(a *app) error {
 	o, err := a.clientOptions()
 	if err == nil && f.tokenFile != "" {
 		o.Token, err = textfile.Secret(f.tokenFile)
-		a.anonymous = false
+		a.anonymous, a.activeProfile = false, nil
 	}
 	if err != nil {
 		return err

@@ -33,10 +33,11 @@ var testNow = time.Date(2026, 4, 17, 8, 0, 0, 0, time.UTC)
 // alone keeps the developer's own cluster and configuration out of a test.
 func alone(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{envAddress, envToken, envClientID, envClientSecret} {
+	for _, name := range []string{envAddress, envToken, envProfile, envClientID, envClientSecret, envBrowser} {
 		t.Setenv(name, "")
 	}
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("SSH_CONNECTION", "test") // no test opens the developer's browser
 	t.Setenv("HOME", t.TempDir())
 }
 

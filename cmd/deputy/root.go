@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ const (
 const (
 	envAddress      = "DEPUTY_ADDR"
 	envToken        = "DEPUTY_TOKEN"
+	envProfile      = "DEPUTY_PROFILE"
 	envClientID     = "DEPUTY_CLIENT_ID"
 	envClientSecret = "DEPUTY_CLIENT_SECRET"
 )
@@ -51,6 +53,7 @@ type app struct {
 	args    []string
 	output  string
 	address string
+	profile string
 	timeout time.Duration
 	// patience is what a command allows for beyond timeout, as it knows that its answer takes long.
 	patience time.Duration
@@ -61,6 +64,9 @@ type app struct {
 	allPages  bool
 	stop      stopFlags // set if the running command revokes something
 	connected *client.Client
+
+	tokenSource   string   // where the credential comes from, in words
+	activeProfile *profile // set if it comes from a profile
 
 	anonymous bool // no API token is at hand
 	started   bool // the command line was understood, so that what fails from here on is not its usage
@@ -103,7 +109,7 @@ for a limited time, and can revoke it at any moment.
 
 Commands call the nodes in ` + envAddress + ` with the API token in ` + envToken + `. Separate addresses with commas;
 if one node fails, the command tries the next. Without these variables, commands use your running
-'deputy server --dev'.
+'deputy server --dev', or else the profile that 'deputy login' has saved.
 
 Exit codes: 0 done, 1 refused or failed, 2 usage, 3 no node could be reached.`,
 		Example: `  deputy server --dev
@@ -115,6 +121,7 @@ Exit codes: 0 done, 1 refused or failed, 2 usage, 3 no node could be reached.`,
 		SilenceUsage:  true,
 	},
 		a.serverCommand(), a.gatewayCommand(), a.demoCommand(),
+		a.loginCommand(), a.logoutCommand(), a.whoamiCommand(), a.profileCommand(),
 		a.agentCommand(), a.principalCommand(), a.applicationCommand(), a.oauthClientCommand(),
 		a.delegationCommand(), a.sessionCommand(), a.tokenCommand(), a.revocationCommand(), a.fenceCommand(),
 		a.issuerCommand(), a.consentCommand(), a.policyCommand(), a.auditCommand(), a.approvalCommand(),
@@ -123,7 +130,9 @@ Exit codes: 0 done, 1 refused or failed, 2 usage, 3 no node could be reached.`,
 	root.PersistentPreRunE = checkGiven
 	flags := root.PersistentFlags()
 	flags.StringVarP(&a.output, "output", "o", formatTable, "output format: table, json or yaml")
-	flags.StringVar(&a.address, "addr", "", "addresses of nodes, separated by commas (default $"+envAddress+", then "+defaultAddress+")")
+	flags.StringVar(&a.address, "addr", "", "addresses of nodes, separated by commas (default $"+envAddress+", then the profile's, then "+defaultAddress+")")
+	flags.StringVar(&a.profile, "profile", "", "saved cluster and credential to use (default $"+envProfile+", then the current profile)")
+	mustComplete(root.RegisterFlagCompletionFunc("profile", completeProfiles))
 	flags.DurationVar(&a.timeout, "timeout", 30*time.Second, "time limit of the command; waits such as --wait-timeout are added to it")
 	completeWith(root, "output", formats()...)
 	a.agents().completeFlags(root)
@@ -214,7 +223,7 @@ func (a *app) call(ctx context.Context, requests func(context.Context, *client.C
 	return late(ctx, requests(ctx, c), a.timeout+a.patience)
 }
 
-// client returns the client of this invocation. Flags, the environment and a running dev server configure it, in that order.
+// client returns the client of this invocation.
 func (a *app) client() (*client.Client, error) {
 	if a.connected != nil {
 		return a.connected, nil
@@ -234,40 +243,6 @@ func newClient(o client.Options) (*client.Client, error) {
 		return nil, &usageError{err.Error()}
 	}
 	return c, nil
-}
-
-// clientOptions returns the node addresses and the API token.
-func (a *app) clientOptions() (client.Options, error) {
-	addresses := splitList(cmp.Or(a.address, os.Getenv(envAddress)))
-	token := os.Getenv(envToken)
-	if len(addresses) == 0 || token == "" {
-		dev, err := readDevAccess()
-		if err != nil {
-			return client.Options{}, err
-		}
-		if len(addresses) == 0 && dev != nil {
-			addresses = []string{dev.Address}
-		}
-		// The dev server's token is only for the dev server: never send it to another address.
-		if token == "" && dev != nil && len(addresses) == 1 && sameAddress(addresses[0], dev.Address) {
-			token = dev.Token
-		}
-	}
-	if len(addresses) == 0 {
-		addresses = []string{defaultAddress}
-	}
-	token = strings.TrimSpace(token)
-	a.anonymous = token == ""
-	return client.Options{
-		Addresses: addresses, Token: token, UserAgent: "deputy/" + version(),
-		Warned: func(text string) { a.note("warning: %s", text) },
-	}, nil
-}
-
-func sameAddress(one, other string) bool {
-	a, errA := client.ParseAddress(one)
-	b, errB := client.ParseAddress(other)
-	return errA == nil && errB == nil && *a == *b
 }
 
 // usageError reports that the command line was wrong.
@@ -328,14 +303,18 @@ func (a *app) printError(err error) {
 		if refused.Detail != "" {
 			message = replaceEnd(err, refused, refused.Detail)
 		}
-		if refused.Status == http.StatusUnauthorized && refused.OAuth == "" && a.anonymous {
-			hint = "set " + envToken + " to an API token"
+		if refused.Status == http.StatusUnauthorized && refused.OAuth == "" {
+			hint = cmp.Or(a.loginHint(), hint)
 		}
 	case errors.As(err, &known):
 		hint, fields = known.Hint, known.Fields
 		message = replaceEnd(err, known, known.Message)
 	case errors.As(err, new(*lateError)):
 		hint = cmp.Or(a.unanswered, "increase --timeout to wait longer")
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		hint = "save the cluster's certificate authority with `deputy login --ca-file FILE`"
+	case errors.As(err, new(*client.UnreachableError)) && a.activeProfile != nil:
+		hint = "the addresses come from " + a.tokenSource + "; `deputy profile list` shows the others"
 	case errors.As(err, new(*client.UnreachableError)):
 		hint = "check the address in " + envAddress + " or --addr, or start a node with `deputy server --dev`"
 	case errors.Is(err, context.Canceled):

@@ -24,6 +24,10 @@ var layers = []layer{
 		reason: "writing a file that a crash can't halve knows nothing of what is in it",
 	},
 	{
+		dir:    "internal/devicecode",
+		reason: "a code depends only on the keys and the time that are passed in",
+	},
+	{
 		dir:    "internal/textfile",
 		reason: "decoding a file knows nothing of its meaning",
 	},
@@ -156,7 +160,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "api/oauth",
-		mayImport: []string{"api", "api/wire", "audit", "fsm", "identity", "policy", "proofs", "tokens"},
+		mayImport: []string{"internal/devicecode", "api", "api/wire", "audit", "fsm", "identity", "policy", "proofs", "tokens"},
 		reason:    reasonHandlers,
 	},
 	{

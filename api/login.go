@@ -1,0 +1,34 @@
+package api
+
+import (
+	"cmp"
+	"crypto/sha256"
+
+	"github.com/deputy-id/deputy/audit"
+	"github.com/deputy-id/deputy/fsm"
+	"github.com/deputy-id/deputy/identity"
+)
+
+// LoginTokenPath is where the command line redeems the code of a loopback redirect.
+const LoginTokenPath = "/api/v1/logins/token"
+
+// AuthenticateLogin makes the user who allowed a login the caller. find checks the request's proof against the call's view.
+func (a *API) AuthenticateLogin(c *Call, find func(*Call) (*fsm.Login, error)) error {
+	c.Audit.Kind = audit.KindAdmin // as for other sign-ins; no session is minted
+	err := a.Authenticate(c, func(c *Call) error {
+		c.consulted = true
+		login, err := find(c)
+		if err != nil {
+			return err
+		}
+		in, ok := c.view.SignIn(cmp.Or(login.SignIn, login.From))
+		if !ok || c.identifySignIn([sha256.Size]byte(in.Hash)) != nil {
+			return identity.Errorf(identity.CodeRevoked, "the sign-in behind this login has ended").WithHint("run `deputy login` again")
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return a.mayChange(c)
+}
