@@ -1,11 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"unicode/utf8"
 
 	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 )
 
@@ -14,7 +16,7 @@ func ApprovalDenied(a *identity.Approval) *identity.Error {
 	if a.Note != "" {
 		note = ": " + a.Note
 	}
-	return identity.Errorf(identity.CodeApprovalDenied, "%s has denied approval %s%s", a.DecidedBy, a.ID, note).WithApproval(a.ID).
+	return identity.Errorf(identity.CodeApprovalDenied, "%s has denied approval %s%s", cmp.Or(a.DecidedByPerson, a.DecidedBy), a.ID, note).WithApproval(a.ID).
 		WithHint("the decision holds until %s; ask for something else, or talk to them", a.Expires)
 }
 
@@ -31,7 +33,9 @@ func (c *Call) WhyNotNamed(id string, agent *identity.Agent, binding string) str
 		return fmt.Sprintf("approval %s is for another request", named.ID)
 	case named.Status == identity.ApprovalConsumed:
 		return fmt.Sprintf("approval %s was used up at %s", named.ID, named.Used)
-	case c.now >= named.Expires:
+	case named.Stopped != "" && named.Generation == agent.Generation:
+		return fmt.Sprintf("approval %s was stopped because %s", named.ID, named.Stopped)
+	case named.Stopped == "" && c.now >= named.Expires:
 		return fmt.Sprintf("approval %s has expired at %s", named.ID, named.Expires)
 	case named.Generation != agent.Generation:
 		return fmt.Sprintf("approval %s is from before the agent was stopped", named.ID)
@@ -42,10 +46,14 @@ func (c *Call) WhyNotNamed(id string, agent *identity.Agent, binding string) str
 // RequireApproval returns what a human says to what is wanted: the answer that there is, or that they were asked a moment
 // ago. It is for sessions and for tool calls; the binding must be that of wanted's other fields. Where it has to ask, it
 // does so at the leader with the caller's own credential. Only with status approved may the caller go on, and then it has
-// to have the approval used up first: see spend.
+// to have the approval used up first: see SpendApproval. Status consumed means that this very call of a gateway has done so.
 func (a *API) RequireApproval(c *Call, wanted *identity.Approval) (*identity.Approval, error) {
-	if known, ok := c.view.ApprovalFor(wanted.Agent, wanted.Binding, c.now); ok {
-		if known.Status != identity.ApprovalPending || known.WasAskedBy(c.caller.ID()) {
+	if used, ok := c.view.ApprovalUsedBy(wanted, fsm.Use{Caller: c.caller.ID(), Call: string(c.id), At: c.now}); ok {
+		return used, nil
+	}
+	if known, ok := c.view.ApprovalFor(wanted.Agent, wanted.Binding, c.now); ok && !fsm.TooLenient(known, wanted) {
+		// Only the log may report "pending" to a gateway. This view can be older than the call's own use at another node.
+		if known.Status != identity.ApprovalPending || !wanted.Gateway && known.WasAskedBy(c.caller.ID()) {
 			return known, nil
 		}
 	}
@@ -61,12 +69,19 @@ func (a *API) RequestApproval(c *Call, wanted *identity.Approval) (*identity.App
 	if wanted.Expires != 0 {
 		lasts = int64(wanted.Expires-c.now) / 1000
 	}
-	made, err := a.runSubrequest(c, &subrequest{route: "requestApproval", body: wire.ApprovalRequest{
+	request := wire.ApprovalRequest{
 		Kind: wanted.Kind, AgentID: wanted.Agent, PrincipalUserID: wanted.Principal, ParentSessionID: wanted.Parent,
 		RequestedScopes: wanted.Scopes, Audience: wanted.Audience, TriggerReason: wanted.Reason, MaxDuration: wanted.Seconds,
-		SessionID: wanted.Session, Application: wanted.Application, Tool: wanted.Tool, ArgumentsHash: wanted.ArgumentsHash, Arguments: wanted.Arguments,
+		SessionID: wanted.Session, Application: wanted.Application, Tool: wanted.Tool, ArgumentsHash: wanted.ArgumentsHash,
 		PolicyID: wanted.Policy, ExpiresInSeconds: lasts,
-	}})
+	}
+	if c.view.Format() >= 2 {
+		request.Arguments, request.RefreshChain, request.Handles, request.UserMayApprove = wanted.Arguments, wanted.RefreshChain, wanted.Handles, wanted.UserMayApprove
+	}
+	if wanted.Gateway {
+		request.CallID = string(c.id)
+	}
+	made, err := a.runSubrequest(c, &subrequest{route: "requestApproval", body: request})
 	asked, _ := made.body.(wire.Approval)
 	if err == nil && made.relayed != nil {
 		err = json.Unmarshal(made.relayed.body, &asked)
@@ -80,6 +95,7 @@ func (a *API) RequestApproval(c *Call, wanted *identity.Approval) (*identity.App
 	answer := *wanted
 	answer.ID, answer.Status, answer.Expires, answer.Created = asked.ID, asked.Status, asked.ExpiresAt, asked.CreatedAt
 	answer.DecidedBy, answer.Note, answer.AskedBy = asked.DecidedBy, asked.Note, asked.RequestedBy
+	answer.DecidedByPerson, answer.DecidedByUser = asked.DecidedByPerson, asked.DecidedByUser
 	return &answer, nil
 }
 
@@ -110,6 +126,14 @@ func AfterSpending(approval *identity.Approval, err error) error {
 }
 
 const ApprovalsPath = "/api/v1/approvals"
+
+// ApprovalPage returns the URL of an approval's page. It is "" for an empty id, and before the cluster has pages.
+func (c *Call) ApprovalPage(id string) string {
+	if id == "" || c.view == nil || c.view.Format() < 2 {
+		return ""
+	}
+	return wire.ApprovalPage(c.view.Settings().Issuer, id)
+}
 
 // MayAsk checks that the caller may ask in the agent's name: the agent itself, a runtime that may run it, or, of a tool call, the
 // application that is called or its gateway, about agents that are assigned to it. Whether another agent is there it does not tell.

@@ -78,22 +78,6 @@ func TestGatewayCallsAreDecidedAndRecorded(t *testing.T) {
 	require.False(t, d.Allowed, "a stop refuses in report-only mode too")
 }
 
-func TestApprovedGatewayCallPassesOnce(t *testing.T) {
-	p := newGuardedPayments(t)
-	call := p.request("send", `{"to":"x"}`)
-	reported, other := call, call
-	reported.ReportOnly, other.Target = true, "POST /other"
-	require.Empty(t, p.decide(reported).Approval)
-	id := p.decide(call).Approval
-	require.Equal(t, `{"to":"x"}`, ok[wire.Approval](p.n.send("GET", ApprovalsPath+"/"+id, nil, p.gateway), 200).Arguments)
-	ok[wire.Approval](p.n.send("POST", ApprovalsPath+"/"+id+"/approve", nil, token(approverToken)), 200)
-	require.False(t, p.decide(other).Allowed)
-	used := p.decide(call)
-	require.True(t, used.Allowed, used.Message)
-	require.Equal(t, id, used.Approval)
-	require.Equal(t, identity.CodeApprovalRequired, p.decide(call).Code)
-}
-
 func TestUnknownArgumentsAllowNothing(t *testing.T) {
 	p := newGuardedPayments(t)
 	require.Equal(t, identity.CodeArgumentInvalid, p.evaluates(p.n, p.call("pay", `{}`, ""), basic("payments", p.application)).Context.Code)

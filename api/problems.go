@@ -128,7 +128,7 @@ func (a *API) fail(c *Call, err error) {
 	problem := wire.Problem{
 		Type: wire.ProblemType + string(e.Code), Title: v.Title, Status: v.Status,
 		Detail: e.Message, Instance: string(c.id), Hint: e.Hint, Errors: e.Fields,
-		PolicyID: e.Policy, ApprovalID: e.Approval,
+		PolicyID: e.Policy, ApprovalID: e.Approval, ApprovalURL: c.ApprovalPage(e.Approval),
 	}
 	response.Header.SetContentType(wire.ContentTypeProblem)
 	response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
@@ -155,7 +155,7 @@ func (a *API) failOAuth(c *Call, err error, e *identity.Error, v problem) {
 	}
 	response := &c.ctx.Response
 	NoStore(response, status)
-	response.SetBodyRaw(EncodeJSON(wire.OAuthError{Error: name, Description: OAuthText(description), ApprovalID: e.Approval}))
+	response.SetBodyRaw(EncodeJSON(wire.OAuthError{Error: name, Description: OAuthText(description), ApprovalID: e.Approval, ApprovalURL: c.ApprovalPage(e.Approval)}))
 }
 
 // OAuthText holds a description to the characters of RFC 6749 section 5.2: visible ASCII and space, without

@@ -225,7 +225,7 @@ func (s *state) dispatch(b Body) (any, *identity.Error) {
 	case DeletePolicy:
 		return value(s.deletePolicy(b))
 	case RequestApproval:
-		return value(s.requestApproval(b))
+		return value(withoutArguments(s.requestApproval(b)))
 	case DecideApproval:
 		return value(s.decideApproval(b))
 	case ConsumeApproval:

@@ -18,7 +18,7 @@ func TestApprovalsAreBounded(t *testing.T) {
 	next := uint64(0)
 	ask := func(agent, binding string) Result {
 		next++
-		return m.do(RequestApproval{testApproval(next, agent, binding)})
+		return m.do(RequestApproval{Approval: testApproval(next, agent, binding)})
 	}
 	for i := range identity.MaxPendingApprovals {
 		require.Nil(t, ask("chatty", fmt.Sprint("b", i)).Err)
@@ -29,10 +29,10 @@ func TestApprovalsAreBounded(t *testing.T) {
 	require.Nil(t, ask("chatty", "one more").Err)
 
 	for i := range identity.MaxApprovalAskers - 1 {
-		r := m.propose(Command{By: fmt.Sprint("tok_", i), Body: RequestApproval{testApproval(9_999_999, "chatty", "b1")}})
+		r := m.propose(Command{By: fmt.Sprint("tok_", i), Body: RequestApproval{Approval: testApproval(9_999_999, "chatty", "b1")}})
 		require.Nil(t, r.Err)
 	}
-	r := m.propose(Command{By: "tok_late", Body: RequestApproval{testApproval(9_999_999, "chatty", "b1")}})
+	r := m.propose(Command{By: "tok_late", Body: RequestApproval{Approval: testApproval(9_999_999, "chatty", "b1")}})
 	require.Equal(t, identity.CodeLimitReached, r.Err.Code)
 
 	for n := 0; m.fsm.View().Counts().Approvals < identity.MaxApprovals; n++ {
@@ -64,7 +64,7 @@ func TestApprovalsAreBounded(t *testing.T) {
 func TestApprovalsAreInNoBackup(t *testing.T) {
 	old := backedUp(t)
 	must1[*identity.Agent](old, CreateAgent{testAgent("asks")})
-	must1[*identity.Approval](old, RequestApproval{testApproval(1, "asks", "b1")})
+	must1[*identity.Approval](old, RequestApproval{Approval: testApproval(1, "asks", "b1")})
 	file, _ := backupOf(t, old)
 	m := fresh(t)
 	require.NoError(t, m.restore(file))
@@ -74,8 +74,25 @@ func TestApprovalsAreInNoBackup(t *testing.T) {
 
 	m = fresh(t)
 	must1[*identity.Agent](m, CreateAgent{testAgent("asks")})
-	must1[*identity.Approval](m, RequestApproval{testApproval(1, "asks", "b1")})
+	must1[*identity.Approval](m, RequestApproval{Approval: testApproval(1, "asks", "b1")})
 	must1[*AgentChange](m, DeleteAgent{Name: "asks"})
 	require.NoError(t, m.restore(file))
 	require.Zero(t, m.fsm.View().Counts().Approvals)
+}
+
+func TestApprovalsLoseTheirArgumentsAndStopAfterARestart(t *testing.T) {
+	m := newMachine(t)
+	require.Nil(t, m.do(SetFormat{Format: 2}).Err)
+	wanted := testApproval(1, "payer", "b")
+	wanted.Arguments, wanted.Handles = "customer data", []identity.Handle{must1[*identity.Agent](m, CreateAgent{testAgent("payer")}).Handle()}
+	require.Empty(t, m.propose(Command{ID: CommandID{1}, By: "tok_1", Body: RequestApproval{Approval: wanted}}).Value.(*identity.Approval).Arguments, "the receipt keeps this value")
+	for _, replica := range []*machine{m.restored(), m} {
+		pending, _ := replica.fsm.View().Approval(wanted.ID)
+		require.Equal(t, wanted.Arguments, pending.Arguments)
+		require.Nil(t, replica.do(KillAgent{Name: "payer"}).Err)
+		stopped, _ := replica.fsm.View().Approval(wanted.ID)
+		require.Equal(t, "the access of agent payer was revoked", stopped.Stopped)
+		require.Empty(t, stopped.Arguments)
+		require.Empty(t, stateOf(replica.fsm).approvalsByHandle)
+	}
 }

@@ -390,10 +390,12 @@ type DeletePolicy struct {
 }
 
 // RequestApproval asks for a human's answer; at most identity.MaxApprovals, and identity.MaxPendingApprovals of one agent
-// that nobody has decided. Where the agent has asked the same already, and that has not expired and was not used up, the
+// and user that nobody has decided. Where the agent has asked the same already, and that has not expired and was not used up, the
 // caller joins those who asked, and the value is that one, also where it was denied. Value: *identity.Approval.
 type RequestApproval struct {
 	Approval identity.Approval `codec:"a"`
+	Person   string            `codec:"p,omitempty"` // behind the caller
+	Call     string            `codec:"c,omitempty"` // of a gateway; if it has just used an approval, that is the value
 }
 
 // DecideApproval says yes or no to a pending approval, or takes back a yes that was not used yet. The requester may
@@ -402,6 +404,10 @@ type DecideApproval struct {
 	ID      string `codec:"i"`
 	Approve bool   `codec:"y,omitempty"`
 	Note    string `codec:"n,omitempty"`
+
+	Person  string            `codec:"p,omitempty"` // behind the caller
+	IsUser  bool              `codec:"u,omitempty"` // Person is the user behind the agent
+	Handles []identity.Handle `codec:"h,omitempty"` // of Person; a stop of the approver voids an unused approval
 }
 
 // ConsumeApproval uses an approval up: once, for what it was given for, by anybody but who gave it. Value:
@@ -411,6 +417,7 @@ type ConsumeApproval struct {
 	Agent   string `codec:"a"`
 	Binding string `codec:"b"`
 	For     string `codec:"f,omitempty"` // the session or request that it goes to
+	Person  string `codec:"p,omitempty"` // behind the caller
 }
 
 // AgentChange is an agent after a change, and the handles that the change denied.

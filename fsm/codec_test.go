@@ -75,7 +75,7 @@ func samples() []Command {
 		DeletePolicy{ID: "hops", IfRevision: 2},
 		DecideLogin{ID: "code", From: "tok_1", Allow: true, Salt: "s"},
 		RedeemLogin{ID: "code", SignIn: "tok_2", Hash: secret(2)},
-		RequestApproval{testApproval(1, "triage", "b1")},
+		RequestApproval{Approval: testApproval(1, "triage", "b1")},
 		DecideApproval{ID: approvalID(1), Approve: true, Note: "agreed in INC-7"},
 		ConsumeApproval{ID: approvalID(1), Agent: "triage", Binding: "b1", For: testID(identity.PrefixSession, 1)},
 	}

@@ -38,7 +38,22 @@ func (b DistrustIssuer) since() Format     { return sinceRevision(b.IfRevision) 
 func (b BeginRestore) since() Format { return settingsSince(&b.Backup.Settings) }
 
 func (b RequestApproval) since() Format {
-	if b.Approval.Arguments != "" {
+	a := &b.Approval
+	if a.Arguments != "" || a.Gateway || a.RefreshChain != "" || len(a.Handles) > 0 || a.UserMayApprove || b.Person != "" || b.Call != "" {
+		return 2
+	}
+	return FirstFormat
+}
+
+func (b DecideApproval) since() Format {
+	if b.Person != "" || b.IsUser || len(b.Handles) > 0 {
+		return 2
+	}
+	return FirstFormat
+}
+
+func (b ConsumeApproval) since() Format {
+	if b.Person != "" {
 		return 2
 	}
 	return FirstFormat

@@ -82,9 +82,7 @@ func (s *state) endUnused(by func(id string) bool) {
 		}
 	}
 	for _, a := range unusedApprovals(s.approvals.work, by, s.time) {
-		ended := *a
-		ended.Expires = s.time
-		s.fileApproval(ended)
+		s.stopApproval(*a, "the API token that requested or approved it was deleted")
 	}
 }
 

@@ -109,7 +109,7 @@ func TestADeletedTokenLeavesNothingToBeUsed(t *testing.T) {
 			must1[*identity.Agent](m, CreateAgent{testAgent("a")})
 			for n, by := range []string{"tok_1", "tok_2"} {
 				m.propose(Command{By: by, Body: CreateJoinToken{identity.JoinToken{ID: "jtk_" + by, Hash: secret(n), By: by, Expires: m.now.Add(time.Hour)}}})
-				m.propose(Command{By: "tok_3", Body: RequestApproval{testApproval(uint64(n), "a", by)}})
+				m.propose(Command{By: "tok_3", Body: RequestApproval{Approval: testApproval(uint64(n), "a", by)}})
 				m.propose(Command{By: by, Body: DecideApproval{ID: approvalID(uint64(n)), Approve: true}})
 			}
 			require.Nil(t, m.propose(Command{By: "tok_1", Body: end}).Err)

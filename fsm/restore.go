@@ -192,6 +192,7 @@ func (l *loader) record(r *frameReader, number section) error {
 			}
 			s.approvals.load(named[*identity.Approval]{a.ID, a})
 			s.approvalsByBinding.set(named[*identity.Approval]{bindingKey(a.Agent, a.Binding, a.ID), a})
+			s.approvalsByHandle.add(a)
 			return nil
 		})
 	case sectionInternalReceipts:

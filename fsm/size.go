@@ -73,7 +73,8 @@ func sizeOfValue(v any) int {
 	case *identity.Approval:
 		return objectSize + len(v.ID) + len(v.Agent) + len(v.Binding) + len(v.Principal) + len(v.Parent) + len(v.Scopes) + sizeOfList(v.Audience) +
 			len(v.Reason) + len(v.Session) + len(v.Application) + len(v.Tool) + len(v.ArgumentsHash) + len(v.Arguments) + len(v.Policy) + sizeOfList(v.AskedBy) +
-			len(v.DecidedBy) + len(v.Note) + len(v.UsedBy) + len(v.UsedFor)
+			len(v.DecidedBy) + len(v.Note) + len(v.UsedBy) + len(v.UsedFor) + len(v.RefreshChain) + sizeOfList(v.Handles) + len(v.Stopped) +
+			sizeOfList(v.AskedByPeople) + len(v.DecidedByPerson) + len(v.UsedByPerson) + sizeOfList(v.RefusedCalls)
 	case *Purged, *Imported:
 		return objectSize
 	default:

@@ -41,8 +41,8 @@ func lived(t testing.TB) *machine {
 		PutPolicy{Policy: testPolicy("network")},
 		PutPolicy{Policy: testPolicy("hops")},
 		SetPolicyMode{ID: "hops", Mode: identity.PolicyMonitor},
-		RequestApproval{testApproval(1, "scout", "b1")},
-		RequestApproval{testApproval(2, "scout", "b2")},
+		RequestApproval{Approval: testApproval(1, "scout", "b1")},
+		RequestApproval{Approval: testApproval(2, "scout", "b2")},
 		DecideApproval{ID: approvalID(1), Note: "no"},
 	} {
 		m.propose(Command{ID: CommandID{1, byte(i)}, ClientKey: i%2 == 0, Body: b})
@@ -82,7 +82,7 @@ func TestSnapshotBringsBackEverything(t *testing.T) {
 		Purge{},
 		PutPolicy{Policy: testPolicy("hops"), IfRevision: 1},
 		DeletePolicy{ID: "network"},
-		RequestApproval{testApproval(3, "scout", "b2")},
+		RequestApproval{Approval: testApproval(3, "scout", "b2")},
 		DecideApproval{ID: approvalID(2), Approve: true},
 	} {
 		require.Equal(t, m.do(b), other.do(b))

@@ -100,7 +100,8 @@ type state struct {
 
 	approvals          *tree[named[*identity.Approval]] // by id, which is by age
 	approvalsByBinding *tree[named[*identity.Approval]] // by agent, binding and id
-	approvalsRevision  uint64                           // log index of the last change of any
+	approvalsByHandle  approvalIndex
+	approvalsRevision  uint64 // log index of the last change of any
 
 	delegations *records
 	bars        *tree[bar]
@@ -144,7 +145,7 @@ func newState(set *revocation.Set) *state {
 
 		applications: newTable[identity.Application](), audiences: newNamed[*identity.Application](), resources: newNamed[*identity.Application](),
 		scopes: newNamed[*identity.Application](), owners: newNamed[Owner](), policies: newTable[identity.Policy](),
-		approvals: newTable[identity.Approval](), approvalsByBinding: newNamed[*identity.Approval](),
+		approvals: newTable[identity.Approval](), approvalsByBinding: newNamed[*identity.Approval](), approvalsByHandle: approvalIndex{},
 		delegations: newRecords(seed), bars: newTree(lessBar).summed(hashBar), clientURLs: newNamed[clientURL](),
 		revocations: newRevocations(), small: newSmall(), secrets: secretIndex{newHashIndex[*identity.APIToken](), seed},
 		internal: newWindow(internalAge), clients: newWindow(clientKeyAge),
@@ -278,6 +279,7 @@ func (s *state) enter(r *identity.Revocation) {
 	e := revocation.Entry{Handle: r.Handle, Expires: r.Expires}
 	s.set.Add(e)
 	s.denied = append(s.denied, e)
+	s.stopApprovals(r.Handle)
 	if id := r.Handle.Lender(); id != "" {
 		s.endLender(id)
 	}

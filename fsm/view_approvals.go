@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ func ascendApprovals(t *btree.BTreeG[named[*identity.Approval]], prefix string, 
 // counts for more than an earlier one.
 func approvalFor(t *btree.BTreeG[named[*identity.Approval]], agent, binding string, generation uint64, now identity.Instant) (found *identity.Approval, ok bool) {
 	ascendApprovals(t, agent+"\x00"+binding+"\x00", func(a *identity.Approval) bool {
-		if a.Status != identity.ApprovalConsumed && a.Generation == generation && now < a.Expires {
+		if a.Status != identity.ApprovalConsumed && a.Generation == generation && now < a.Expires && a.Stopped == "" {
 			found = a
 		}
 		return true
@@ -45,16 +46,56 @@ func (v *View) ApprovalFor(agent, binding string, now identity.Instant) (*identi
 	return approvalFor(treesOf(v).approvalsByBinding, agent, binding, row.Generation, now)
 }
 
-// PendingApprovals counts the agent's approvals that were asked for by the caller first, and that nobody has decided yet
-// at now.
-func (v *View) PendingApprovals(agent, by string, now identity.Instant) (n int) {
-	ascendApprovals(treesOf(v).approvalsByBinding, agent+"\x00", func(a *identity.Approval) bool {
-		if a.Status == identity.ApprovalPending && now < a.Expires && len(a.AskedBy) > 0 && a.AskedBy[0] == by {
-			n++
+// PendingApprovals counts the undecided approvals that a caller has asked for first: of the wanted one's agent and user, and of its agent.
+func (v *View) PendingApprovals(wanted *identity.Approval, by string, now identity.Instant) (ofUser, ofAgent int) {
+	return countPending(treesOf(v).approvalsByBinding, wanted, by, now)
+}
+
+// countPending counts those of all callers if by is empty.
+func countPending(t *btree.BTreeG[named[*identity.Approval]], wanted *identity.Approval, by string, now identity.Instant) (ofUser, ofAgent int) {
+	ascendApprovals(t, wanted.Agent+"\x00", func(a *identity.Approval) bool {
+		if a.Status == identity.ApprovalPending && a.Open(now) && (by == "" || slices.Index(a.AskedBy, by) == 0) {
+			if ofAgent++; identity.SamePerson(a.Principal, wanted.Principal) {
+				ofUser++
+			}
 		}
 		return true
 	})
-	return n
+	return ofUser, ofAgent
+}
+
+// repeatWindow is how long a gateway's call keeps its answer. A gateway gives up on a decision after ten seconds.
+const repeatWindow = time.Minute
+
+// Use is an attempt of a gateway's call to use an approval.
+type Use struct {
+	Caller, Call string
+	At           identity.Instant
+}
+
+// repeats reports whether the same call has just used the approval. The gateway may have lost that response, and it forwards
+// each call at most once.
+func (u Use) repeats(a *identity.Approval) bool {
+	return u.Call != "" && a.UsedFor == u.Call && a.UsedBy == u.Caller && justUsed(a, u.At)
+}
+
+func justUsed(a *identity.Approval, now identity.Instant) bool {
+	return a.Gateway && a.Status == identity.ApprovalConsumed && now < after(a.Used, repeatWindow)
+}
+
+// ApprovalUsedBy returns the approval with the wanted binding that the call has used within the last minute.
+func (v *View) ApprovalUsedBy(wanted *identity.Approval, u Use) (*identity.Approval, bool) {
+	return approvalUsedBy(treesOf(v).approvalsByBinding, wanted, u)
+}
+
+func approvalUsedBy(t *btree.BTreeG[named[*identity.Approval]], wanted *identity.Approval, u Use) (found *identity.Approval, ok bool) {
+	ascendApprovals(t, bindingKey(wanted.Agent, wanted.Binding, ""), func(a *identity.Approval) bool {
+		if u.repeats(a) {
+			found = a
+		}
+		return found == nil
+	})
+	return found, found != nil
 }
 
 // Approvals lists those that are wanted by id, and so by age, strictly after the one given.

@@ -66,7 +66,10 @@ func (h *httpRoute) describe(caller *guard.Caller, r *http.Request, path string,
 	}
 	return &guard.Request{Caller: caller, Tool: found.tool, Scope: found.scope, Content: func() wire.CallContent {
 		target := url.URL{Path: path, RawQuery: r.URL.RawQuery}
-		return content.forPolicies(r.Method+" "+target.RequestURI(), found.variables(parts))
+		call := content.forPolicies(r.Method+" "+target.RequestURI(), found.variables(parts))
+		showBody(&call, r.Header, content.opaque)
+		showHeaders(&call, r.Header, caller, h.upstream)
+		return call
 	}}
 }
 

@@ -99,6 +99,7 @@ type Approval struct {
 	AskedByPeople   []string `codec:"pb,omitempty"` // the people behind AskedBy, where known
 	DecidedByPerson string   `codec:"pd,omitempty"`
 	UsedByPerson    string   `codec:"pu,omitempty"`
+	RefusedCalls    []string `codec:"cr,omitempty"` // the latest calls of gateways that found it pending
 }
 
 // Covers reports whether the approval says yes to what the binding stands for, at now.

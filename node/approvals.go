@@ -67,7 +67,7 @@ func (t *approvalNotifier) notify(v *fsm.View) error {
 			if a.Revision <= t.sent[i] {
 				continue
 			}
-			if err := t.send(t.targets[i], a, v.Time()); err != nil {
+			if err := t.send(t.targets[i], a, v); err != nil {
 				failed, through = err, max(t.sent[i], a.Revision-1)
 				break
 			}
@@ -77,8 +77,11 @@ func (t *approvalNotifier) notify(v *fsm.View) error {
 	return failed
 }
 
-func (t *approvalNotifier) send(target string, a *identity.Approval, now identity.Instant) error {
-	event := wire.ApprovalEvent{Type: wire.EventApprovalRequested, Approval: wire.ShowApproval(a, now)}
+func (t *approvalNotifier) send(target string, a *identity.Approval, v *fsm.View) error {
+	event := wire.ApprovalEvent{Type: wire.EventApprovalRequested, Approval: wire.ShowApproval(a, v.Time())}
+	if v.Format() >= 2 {
+		event.Approval.URL = wire.ApprovalPage(v.Settings().Issuer, a.ID)
+	}
 	id := a.ID
 	if a.Status != identity.ApprovalPending {
 		event.Type = wire.EventApprovalDecided

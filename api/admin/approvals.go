@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 var approvals = resource[*identity.Approval]{
 	noun: "approval", path: api.ApprovalsPath,
 	key:  func(x *identity.Approval) (string, uint64) { return x.ID, 0 },
-	show: func(c *api.Call, x *identity.Approval) any { return wire.ShowApproval(x, c.Now()) },
+	show: showApproval,
 }
 
 func (a *handlers) approvalRoutes() []api.Route {
@@ -31,20 +32,20 @@ func (a *handlers) approvalRoutes() []api.Route {
 			Request: wire.ApprovalRequest{}, Response: wire.Approval{}, Status: 201, Summary: "Request an approval, or get the existing one for the same request", Handler: a.createApproval,
 		},
 		{
-			Method: "GET", Path: path, Name: "listApprovals", Kind: api.KindRead, Roles: approvalLists, Query: filters,
+			Method: "GET", Path: path, Name: "listApprovals", Kind: api.KindRead, Roles: approvalLists, People: true, Query: filters,
 			Response: []wire.Approval{}, Status: 200, Summary: "List approvals by age", Handler: a.listApprovals,
 		},
 		{
-			Method: "GET", Path: path + "/{id}", Name: "getApproval", Kind: api.KindRead, Roles: approvalReaders, Clients: true,
+			Method: "GET", Path: path + "/{id}", Name: "getApproval", Kind: api.KindRead, Roles: approvalReaders, People: true, Clients: true,
 			Query:    []api.Param{{Name: "wait_seconds", Doc: "seconds to wait for a decision, 0 to 30", Type: "integer"}},
 			Response: wire.Approval{}, Status: 200, Summary: "Get an approval, or wait for its decision", Handler: a.getApproval,
 		},
 		{
-			Method: "POST", Path: path + "/{id}/approve", Name: "approve", Kind: api.KindWrite, Roles: approvers, Query: api.WriteQuery,
+			Method: "POST", Path: path + "/{id}/approve", Name: "approve", Kind: api.KindWrite, Roles: approvers, People: true, Query: api.WriteQuery,
 			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Approve another caller's request", Handler: a.decideApproval(true),
 		},
 		{
-			Method: "POST", Path: path + "/{id}/deny", Name: "deny", Kind: api.KindWrite, Roles: approvers, Query: api.WriteQuery,
+			Method: "POST", Path: path + "/{id}/deny", Name: "deny", Kind: api.KindWrite, Roles: approvers, People: true, Query: api.WriteQuery,
 			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Deny a request, or withdraw an unused approval", Handler: a.decideApproval(false),
 		},
 		{
@@ -74,6 +75,9 @@ func (a *handlers) createApproval(c *api.Call) error {
 	if err := c.MayAsk(wanted.Agent, wanted.Kind, wanted.Application); err != nil {
 		return err
 	}
+	if token := c.Caller().Token; wanted.Gateway && (token == nil || !token.MayGuard(wanted.Application) || len(request.CallID) > maxCallID) {
+		return api.InvalidField("/call_id", "is only for a call at the application's gateway; leave it out")
+	}
 	// An approval can't reactivate a stopped agent or principal, so do not request one.
 	if agent, ok := c.View().Agent(wanted.Agent); ok {
 		principal, _ := c.View().Principal(wanted.Principal)
@@ -84,27 +88,60 @@ func (a *handlers) createApproval(c *api.Call) error {
 	if err := bindApproval(c, wanted); err != nil {
 		return err
 	}
-	if err := hasShare(c, wanted); err != nil {
+	if err := hasShare(c, wanted, request.CallID); err != nil {
 		return err
 	}
-	return approvals.create(c, fsm.RequestApproval{Approval: *wanted})
+	if c.View().Format() >= 2 {
+		wanted.Handles = approvalHandles(c, wanted)
+	}
+	command := fsm.RequestApproval{Approval: *wanted, Person: callingPerson(c), Call: request.CallID}
+	return approvals.createShowing(c, command, func(made *identity.Approval) any {
+		if stored, ok := a.FSM.View().Approval(made.ID); ok && stored.Status == made.Status {
+			made = stored // with its arguments
+		}
+		return showApproval(c, made)
+	})
 }
 
-// hasShare holds a caller that asks in an agent's name to its share of what may be pending of the agent. The leader looks
+// approvalHandles lists everything whose stop voids the approval.
+func approvalHandles(c *api.Call, wanted *identity.Approval) []identity.Handle {
+	handles := append(c.View().PersonHandles(wanted.Principal), wanted.Handles...)
+	if agent, ok := c.View().Agent(wanted.Agent); ok {
+		handles = append(handles, agent.Handle())
+	}
+	if id := cmp.Or(wanted.RefreshChain, wanted.Session, wanted.Parent); id != "" {
+		handles = append(handles, identity.Handle(id))
+	} else if lent, refusal := c.View().ActiveDelegation(wanted.Agent, wanted.Principal, wanted.Scopes, c.Now()); refusal == nil {
+		handles = append(handles, identity.DelegationHandle(lent.Delegation.ID))
+	}
+	slices.Sort(handles)
+	return slices.Compact(handles)
+}
+
+// hasShare holds a caller that asks in an agent's name to its share of what may be pending of the agent and user. The leader looks
 // before it proposes, and not the log, where commands of old must come to what they came to: of those that come in the same
 // moment a few more may get in, up to the agent's own bound, which the log keeps.
-func hasShare(c *api.Call, wanted *identity.Approval) error {
+func hasShare(c *api.Call, wanted *identity.Approval, call string) error {
 	if c.Caller().Agent != nil {
 		return nil
 	}
 	if _, there := c.View().ApprovalFor(wanted.Agent, wanted.Binding, c.Now()); there {
 		return nil // it adds none
 	}
-	if c.View().PendingApprovals(wanted.Agent, c.Caller().ID(), c.Now()) < identity.MaxApprovalShare {
+	if _, used := c.View().ApprovalUsedBy(wanted, fsm.Use{Caller: c.Caller().ID(), Call: call, At: c.Now()}); used {
 		return nil
 	}
-	return identity.Errorf(identity.CodeLimitReached, "%s has %d pending approvals for agent %q; more are not allowed",
-		c.Caller().ID(), identity.MaxApprovalShare, wanted.Agent).
+	pending, ofAgent := c.View().PendingApprovals(wanted, c.Caller().ID(), c.Now())
+	whose := " and this user"
+	// The caller names the user, so invented users must not multiply its share.
+	if _, known := c.View().Principal(wanted.Principal); c.View().Format() < 2 || !known && wanted.Principal != "" || ofAgent >= identity.MaxAgentApprovals/2 {
+		pending, whose = ofAgent, ""
+	}
+	if pending < identity.MaxApprovalShare {
+		return nil
+	}
+	return identity.Errorf(identity.CodeLimitReached, "%s has %d pending approvals for agent %q%s; more are not allowed",
+		c.Caller().ID(), pending, wanted.Agent, whose).
 		WithHint("wait until they are decided or expire")
 }
 
@@ -119,6 +156,7 @@ func approvalOf(c *api.Call, r *wire.ApprovalRequest) (*identity.Approval, error
 		ID: c.NewID(identity.PrefixApproval), Kind: r.Kind, Agent: r.AgentID, Principal: r.PrincipalUserID, Parent: r.ParentSessionID,
 		Scopes: r.RequestedScopes, Audience: r.Audience, Reason: r.TriggerReason, Seconds: r.MaxDuration,
 		Session: r.SessionID, Application: r.Application, Tool: r.Tool, ArgumentsHash: r.ArgumentsHash, Arguments: r.Arguments, Policy: r.PolicyID,
+		Gateway: r.CallID != "", RefreshChain: r.RefreshChain, Handles: r.Handles, UserMayApprove: r.UserMayApprove && r.PrincipalUserID != "",
 		Created: c.Now(), Expires: c.Now() + identity.Instant(lasts*1000),
 	}
 	if wanted.Kind == "" {
@@ -180,10 +218,14 @@ func settleTerms(c *api.Call, wanted *identity.Approval) {
 func bindingOf(a *identity.Approval) string {
 	agent := &identity.Agent{Name: a.Agent}
 	if a.Kind == identity.ApprovalTool {
-		return policy.ToolBinding(&policy.ToolRequest{
+		r := &policy.ToolRequest{
 			Session: &identity.Session{ID: a.Session, Principal: a.Principal}, Agent: agent, ArgumentsHash: a.ArgumentsHash,
-			Tool: policy.Tool{Name: a.Tool, Application: a.Application},
-		})
+			Tool: policy.Tool{Name: a.Tool, Application: a.Application}, RefreshChain: a.RefreshChain,
+		}
+		if a.Gateway {
+			r.CallHash = a.ArgumentsHash
+		}
+		return policy.ToolBinding(r)
 	}
 	r := &policy.Request{Agent: agent, Requested: a.Scopes, Audience: a.Audience, TriggerReason: a.Reason, MaxSeconds: a.Seconds}
 	if a.Principal != "" {
@@ -204,24 +246,9 @@ func (a *handlers) listApprovals(c *api.Call) error {
 	}
 	return approvals.listFrom(c, func(v *fsm.View, after string, limit int) []*identity.Approval {
 		return v.Approvals(after, limit, func(x *identity.Approval) bool {
-			return (agent == "" || x.Agent == agent) && (status == "" || wire.ShowApproval(x, c.Now()).Status == status)
+			return (agent == "" || x.Agent == agent) && listsApproval(c, x) && (status == "" || wire.ShowApproval(x, c.Now()).Status == status)
 		})
 	})
-}
-
-// seesApproval reports whether the caller may know of an approval.
-func seesApproval(c *api.Call, x *identity.Approval) bool {
-	switch {
-	case c.Caller().Agent != nil:
-		return c.Caller().Agent.Name == x.Agent
-	case c.Caller().Application != nil:
-		// Agents and applications may share a name, so the requester's name is not enough.
-		own := c.Caller().Application
-		return x.Kind == identity.ApprovalTool && (x.Application == own.Name || x.Application == own.Audience)
-	case x.Kind == identity.ApprovalTool && c.Caller().Token.MayGuard(x.Application):
-		return true
-	}
-	return api.RequireRole(c.Caller().Token, approvalLists) == nil || c.Caller().Token.MayRun(x.Agent)
 }
 
 func (a *handlers) getApproval(c *api.Call) error {
@@ -274,7 +301,16 @@ func (a *handlers) decideApproval(yes bool) func(*api.Call) error {
 		if err := identity.ValidNote(decision.Note); err != nil {
 			return err
 		}
-		return approvals.update(c, fsm.DecideApproval{ID: id, Approve: yes, Note: decision.Note})
+		found, ok := c.View().Approval(id)
+		if !ok || !seesApproval(c, found) {
+			return api.NotFound("approval", id)
+		}
+		if refusal := lacksApprovalRight(c, found); refusal != nil {
+			return refusal
+		}
+		command := decisionOf(c, found, yes)
+		command.Note = decision.Note
+		return approvals.update(c, command)
 	}
 }
 
@@ -298,7 +334,7 @@ func (a *handlers) consumeApproval(c *api.Call) error {
 		return err
 	}
 	// Under the client's Idempotency-Key the second use would get the result of the first.
-	used, _, err := api.ProposeStop[*identity.Approval](c, fsm.ConsumeApproval{ID: id, Agent: approval.Agent, Binding: use.Binding, For: use.UsedFor})
+	used, _, err := api.ProposeStop[*identity.Approval](c, fsm.ConsumeApproval{ID: id, Agent: approval.Agent, Binding: use.Binding, For: use.UsedFor, Person: callingPerson(c)})
 	if err != nil {
 		return err
 	}
@@ -316,7 +352,7 @@ func (a *handlers) waitDecided(c *api.Call, id string, timeout time.Duration) er
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for {
-		if approval, ok := c.View().Approval(id); !ok || approval.Status != identity.ApprovalPending || c.Now() >= approval.Expires {
+		if approval, ok := c.View().Approval(id); !ok || approval.Status != identity.ApprovalPending || !approval.Open(c.Now()) {
 			return nil
 		}
 		// A change of any kind ends the wait, and a pause keeps a busy log from turning it into a loop.
@@ -340,6 +376,9 @@ func (a *handlers) waitDecided(c *api.Call, id string, timeout time.Duration) er
 		}
 	}
 }
+
+// maxCallID is the limit of a request id.
+const maxCallID = 64
 
 // maxPolling bounds the requests that wait for approvals.
 const maxPolling = api.MaxWaiters / 2

@@ -21,6 +21,7 @@ type evaluated struct {
 	application *identity.Application
 	session     *identity.Session // that the decision is about
 	real        bool              // it is that of a token, and no other one that would be like it
+	ancestry    []identity.Handle // of that token
 	approval    *identity.Approval
 	asked       *identity.Approval // what a human is asked, or has answered already
 
@@ -113,7 +114,7 @@ func (a *handlers) decideAccess(c *api.Call, e *evaluation, application *identit
 			return api.UnacceptableToken("session token", "it is no token of this server, has ended or was revoked"), nil
 		}
 		session := claims.Session()
-		out.session, out.real = session, true
+		out.session, out.real, out.ancestry = session, true, claims.Ancestry
 		if err := mayAskFor(c, e, session.Actor().Agent); err != nil {
 			return nil, err
 		}

@@ -37,7 +37,7 @@ func (a *handlers) decideCall(c *api.Call) error {
 	if err := a.finishEvaluations(c, done); err != nil {
 		return err
 	}
-	return c.Answer(fasthttp.StatusOK, a.showCall(&done[0]))
+	return c.Answer(fasthttp.StatusOK, a.showCall(c, &done[0]))
 }
 
 func readCall(c *api.Call) (*evaluation, error) {
@@ -67,9 +67,6 @@ func readCall(c *api.Call) (*evaluation, error) {
 		call: call, alone: !call.ReportOnly, subject: wire.AccessSubject{Type: subjectToken, ID: call.Token},
 		application: call.Application, tool: call.Tool, requiredScope: call.RequiredScope, argumentsHash: identity.HashArguments(text),
 	}
-	if len(text) <= identity.MaxArgumentsLength {
-		e.arguments = text
-	}
 	if call.SourceIP != "" {
 		var err error
 		if e.source, err = netip.ParseAddr(call.SourceIP); err != nil {
@@ -79,13 +76,13 @@ func readCall(c *api.Call) (*evaluation, error) {
 	return e, nil
 }
 
-// contentText is what an approver reads, and what the approval is bound to. Different contents have different texts.
+// contentText is what the hash in the call's record covers. It is cheaper than canonicalCall, which only approvals need.
 func contentText(content *wire.CallContent) string {
 	if content.Target == "" && len(content.Parameters) == 0 && content.OpaqueHash == "" {
 		return cmp.Or(string(content.Arguments), "{}")
 	}
 	head := *content
-	head.Arguments = nil
+	head.Arguments, head.Extra, head.Body, head.Hidden = nil, nil, "", ""
 	return "HTTP " + string(api.EncodeJSON(head)) + string(content.Arguments)
 }
 
@@ -126,7 +123,7 @@ func fillCall(r *audit.Record, call *wire.GatewayCall, out *evaluated) {
 	}
 }
 
-func (a *handlers) showCall(out *evaluated) *wire.GatewayDecision {
+func (a *handlers) showCall(c *api.Call, out *evaluated) *wire.GatewayDecision {
 	shown := &wire.GatewayDecision{Allowed: out.Decision}
 	if out.sequence != 0 {
 		shown.Record = &wire.AuditReceipt{Node: a.NodeID, Sequence: out.sequence}
@@ -142,5 +139,6 @@ func (a *handlers) showCall(out *evaluated) *wire.GatewayDecision {
 			shown.Stopped = true
 		}
 	}
+	shown.ApprovalURL = c.ApprovalPage(shown.Approval)
 	return shown
 }

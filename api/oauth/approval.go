@@ -38,7 +38,7 @@ func (a *handlers) decideApproved(c *api.Call, refusal error) error {
 	}
 	refused := api.AsError(refusal)
 	binding := policy.SessionBinding(&c.Session.Request)
-	answer, err := a.RequireApproval(c, wantedFor(&c.Session.Request, binding, refused.Policy))
+	answer, err := a.RequireApproval(c, wantedFor(c, binding, refused.Policy))
 	if err != nil {
 		return err
 	}
@@ -66,17 +66,24 @@ func outgrown(c *api.Call, yes *identity.Approval) *identity.Error {
 }
 
 // wantedFor is what a human is to decide on: the session, to the letter.
-func wantedFor(r *policy.Request, binding, policyID string) *identity.Approval {
+func wantedFor(c *api.Call, binding, policyID string) *identity.Approval {
+	r := &c.Session.Request
 	terms := policy.SessionTerms(r)
 	wanted := &identity.Approval{
 		Kind: identity.ApprovalSession, Agent: r.Agent.Name, Binding: binding, Scopes: terms.Scopes, Audience: terms.Audience,
-		Reason: r.TriggerReason, Seconds: terms.Seconds, Policy: policyID,
+		Reason: r.TriggerReason, Seconds: terms.Seconds, Policy: policyID, UserMayApprove: policyID != "" && c.Session.Grant.Diagnostics().UserMayApprove,
 	}
 	if r.Principal != nil {
 		wanted.Principal = r.Principal.ID
 	}
 	if r.Parent != nil {
 		wanted.Parent = r.Parent.ID
+		for _, actor := range r.Parent.Chain {
+			wanted.Handles = append(wanted.Handles, identity.AgentHandle(actor.Agent, actor.Generation))
+		}
+		if r.Parent.Delegation != "" {
+			wanted.Handles = append(wanted.Handles, identity.DelegationHandle(r.Parent.Delegation))
+		}
 	}
 	return wanted
 }
@@ -98,7 +105,9 @@ func unapproved(c *api.Call, refused *identity.Error, answer *identity.Approval,
 // had known.
 func (a *handlers) tooLate(c *api.Call, refusal error) error {
 	why, approval := api.AsError(refusal), c.Session.Request.Approval
-	answer, err := a.RequestApproval(c, wantedFor(&c.Session.Request, approval.Binding, approval.Policy))
+	wanted := wantedFor(c, approval.Binding, approval.Policy)
+	wanted.UserMayApprove = approval.UserMayApprove
+	answer, err := a.RequestApproval(c, wanted)
 	if err != nil {
 		return err
 	}

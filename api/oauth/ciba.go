@@ -78,10 +78,11 @@ func (a *handlers) backchannel(c *api.Call) error {
 	if needs != nil && identity.CodeOf(needs) != identity.CodeApprovalRequired {
 		return needs
 	}
-	wanted := wantedFor(&c.Session.Request, policy.SessionBinding(&c.Session.Request), "")
+	policyID := ""
 	if needs != nil {
-		wanted.Policy = api.AsError(needs).Policy
+		policyID = api.AsError(needs).Policy
 	}
+	wanted := wantedFor(c, policy.SessionBinding(&c.Session.Request), policyID)
 	if expiry > 0 {
 		wanted.Expires = c.Now() + identity.Instant(min(max(expiry, identity.MinApprovalSeconds), identity.MaxApprovalSeconds)*1000)
 	}
@@ -144,6 +145,8 @@ func (a *handlers) redeem(c *api.Call) error {
 		return badGrant("the agent was stopped since it asked").Hint("ask again")
 	case approval.Status == identity.ApprovalDenied:
 		return api.ApprovalDenied(approval)
+	case approval.Stopped != "":
+		return badGrant("the approval was stopped because " + approval.Stopped).Hint("ask again")
 	case c.Now() >= approval.Expires:
 		return api.OAuthError("expired_token", identity.Errorf(identity.CodeConflict, "the auth_req_id has expired").WithHint("ask again").WithApproval(id))
 	case approval.Status == identity.ApprovalPending:

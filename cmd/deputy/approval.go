@@ -98,13 +98,14 @@ func (a *app) showApproval(x *wire.Approval) error {
 	return a.show(x, func(s *sheet) {
 		s.field("Approval", x.ID)
 		s.field("Status", string(x.Status))
+		s.field("Explanation", x.Explanation)
 		s.field("Agent", x.AgentID)
 		s.onBehalfOf(x.PrincipalUserID)
 		if x.Kind == identity.ApprovalTool {
 			s.field("Session", x.SessionID)
+			s.field("Refresh chain", x.RefreshChain)
 			s.field("Application", x.Application)
-			s.field("Tool", x.Tool)
-			s.field("Arguments", x.Arguments)
+			s.field("Tool", wire.Visible(x.Tool))
 			s.field("Arguments hash", x.ArgumentsHash)
 		} else {
 			s.field("Parent session", x.ParentSessionID)
@@ -114,15 +115,29 @@ func (a *app) showApproval(x *wire.Approval) error {
 				s.field("Duration", secondsText(x.MaxDuration))
 			}
 		}
-		s.field("Trigger", x.TriggerReason)
+		s.field("Trigger", wire.Visible(x.TriggerReason))
 		s.field("Policy", x.PolicyID)
-		s.field("Requested by", joined(x.RequestedBy))
+		s.field("Requested by", withPerson(joined(x.RequestedBy), strings.Join(x.RequestedByPeople, ", ")))
 		s.field("Requested", s.when(x.CreatedAt))
 		s.field("Expires", s.when(x.ExpiresAt))
-		s.field("Decided by", x.DecidedBy)
+		s.field("Decided by", withPerson(x.DecidedBy, x.DecidedByPerson))
 		s.field("Decided", s.when(x.DecidedAt))
 		s.field("Note", x.Note)
-		s.field("Used by", x.UsedBy)
+		s.field("Used by", withPerson(x.UsedBy, x.UsedByPerson))
 		s.field("Used for", x.UsedFor)
+		s.field("Page", x.URL)
+		s.field("You cannot approve", x.WhyNot)
+		name := "Call"
+		for line := range strings.SplitSeq(x.ReadableArguments(), "\n") {
+			s.field(name, line)
+			name = ""
+		}
 	})
+}
+
+func withPerson(caller, person string) string {
+	if person == "" {
+		return caller
+	}
+	return person + " (" + caller + ")"
 }

@@ -30,7 +30,7 @@ type story struct {
 
 func (d *demo) runExample(ctx context.Context) error {
 	s := &story{demo: d, ctx: ctx}
-	for _, chapter := range []func(){s.setUp, s.revokeSession, s.startGateway, s.killAgent} {
+	for _, chapter := range []func(){s.setUp, s.revokeSession, s.startGateway, s.killAgent, s.approveCall} {
 		chapter()
 		if s.failure != nil {
 			return fmt.Errorf("the example failed after step %d: %w", s.step, s.failure)

@@ -125,6 +125,7 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 		"introspected at n2 by zendesk: active", "revoked at n3: denied on 3/3 nodes in", "introspected at n1, n2 and n3: inactive",
 		"on behalf of user@company.com", "for 4h, under delegation dlg_", "act=inbox-assistant",
 		"agent inbox-assistant is killed at n2: denied on 3/3 nodes in", "fenced", "inbox-assistant is activated again",
+		"repeats the call: the draft is stored", "and used by call_", "/console/approvals/apr_",
 	} {
 		require.Contains(t, text, step)
 	}

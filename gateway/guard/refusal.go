@@ -59,7 +59,7 @@ func (r *Refusal) Error() string { return r.Message }
 func (r *Refusal) Problem() []byte {
 	problem := wire.Problem{Type: wire.ProblemType + string(r.Code), Title: http.StatusText(r.Status), Status: r.Status, Detail: r.Message, Instance: r.CallID}
 	if r.Decision != nil {
-		problem.PolicyID, problem.ApprovalID = r.Decision.PolicyID, r.Decision.Approval
+		problem.PolicyID, problem.ApprovalID, problem.ApprovalURL = r.Decision.PolicyID, r.Decision.Approval, r.Decision.ApprovalURL
 	}
 	text, _ := json.Marshal(problem) // strings and numbers cannot fail
 	return append(text, '\n')

@@ -5,6 +5,7 @@
 package mcp
 
 import (
+	"fmt"
 	"slices"
 	"sync"
 
@@ -38,8 +39,9 @@ func NewEnforcer(route *guard.Route, rules Rules) (*Enforcer, error) {
 
 // Peer is the agent's side of a conversation.
 type Peer struct {
-	Caller  *guard.Caller
-	Session string // the server's id of the MCP session, if there is one
+	Caller    *guard.Caller
+	Session   string // the server's id of the MCP session, if there is one
+	OpensURLs bool   // the session's client has declared URL elicitation
 }
 
 const (
@@ -75,6 +77,7 @@ func scopesOf(needs []need) (scopes []string) {
 
 // Admit checks a message and passes it to admit, which calls the guard. It removes the seals from m.Data.
 func (e *Enforcer) Admit(peer Peer, m *Message, admit func(*guard.Request) (*guard.Call, *guard.Refusal)) (*Call, *Refusal) {
+	m.opensURLs = peer.OpensURLs
 	needs, runs := e.needs(m)
 	c := newCall(e, peer, m)
 	tasks, refusal := e.prepare(c, m)
@@ -107,7 +110,7 @@ func (e *Enforcer) Admit(peer Peer, m *Message, admit func(*guard.Request) (*gua
 
 // content returns what policies read and approvals are bound to.
 func (m *Message) content() wire.CallContent {
-	content := wire.CallContent{Arguments: m.arguments}
+	content := wire.CallContent{Arguments: m.arguments, Extra: m.furtherParams()}
 	switch {
 	case m.updatesTask():
 		params := valueOf(m.Data).get("params")
@@ -120,7 +123,11 @@ func (m *Message) content() wire.CallContent {
 		content.Target = m.Method + " " + m.uri
 	}
 	if len(content.Arguments) > wire.MaxCallArguments {
+		content.Hidden = fmt.Sprintf("the arguments (%d bytes)", len(content.Arguments))
 		content.Arguments, content.OpaqueHash = nil, identity.HashArguments(string(content.Arguments))
+	}
+	if len(content.Extra) > maxFurtherParams {
+		content.Extra, content.Hidden = nil, fmt.Sprintf("the parameters beside the arguments (%d bytes)", len(content.Extra))
 	}
 	return content
 }

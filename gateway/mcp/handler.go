@@ -80,7 +80,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}()
 	refusal := x.read()
 	if refusal == nil {
-		refusal = x.serve()
+		refusal = x.serveOrWait()
 	} else {
 		h.route.Count(refusal.Refusal)
 	}
@@ -136,7 +136,10 @@ func (x *exchange) readMessage() (refusal *Refusal) {
 func (x *exchange) unsealHeaders() *Refusal {
 	var ok bool
 	if sealed := x.request.Header.Get(headerSession); sealed != "" {
-		if x.peer.Session, ok = x.unseal(x.peer.Caller, sealSession, sealed); !ok { // a 404 makes the client start a new session
+		if x.peer.Session, ok = x.unseal(x.peer.Caller, sealSession, sealed); !ok {
+			_, x.peer.OpensURLs = x.unseal(x.peer.Caller, sealURLSession, sealed)
+		}
+		if !ok && !x.peer.OpensURLs { // a 404 makes the client start a new session
 			return Refused(guard.Refuse(http.StatusNotFound, identity.CodeNotFound, "this agent and user have no such MCP session; send initialize without Mcp-Session-Id"))
 		}
 	}
@@ -146,6 +149,20 @@ func (x *exchange) unsealHeaders() *Refusal {
 		}
 	}
 	return nil
+}
+
+// serveOrWait gives a call that waits for its approval a second attempt.
+func (x *exchange) serveOrWait() *Refusal {
+	sealed := *x.message
+	refusal := x.serve()
+	if !refusal.Waits(&sealed) {
+		return refusal
+	}
+	if x.route.AwaitApproval(x.request.Context(), x.peer.Caller, refusal.Pending()); x.request.Context().Err() != nil {
+		return refusal // the approval stays for the agent's next call
+	}
+	*x.message = sealed
+	return x.serve()
 }
 
 // serve admits and forwards the request. It returns a refusal if no response has begun.

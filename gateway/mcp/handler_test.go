@@ -25,6 +25,7 @@ func TestRoute(t *testing.T) {
 		"bytes pass unchanged and outcomes are recorded":    testOutcomes,
 		"refusals do not reach the server":                  testRefusals,
 		"a policy's refusal is a tool result":               testPolicy,
+		"an approval's round stays at the gateway":          testApprovalRound,
 		"headers equal the body":                            testHeaders,
 		"lists are filtered in every form":                  testLists,
 		"sessions belong to one agent and route":            testSessions,

@@ -45,6 +45,10 @@ type Message struct {
 	task          string
 	namesTasks    bool // Data contains a task id
 	cancels       ID
+
+	hasInput  bool // Data contains requestState or inputResponses
+	round     round
+	opensURLs bool // the client has declared URL elicitation at initialize
 }
 
 // target names a tool, prompt or resource.
@@ -62,6 +66,14 @@ func (m *Message) modern() bool { return m.version >= revision }
 
 // Parse refuses every text that a server could read differently. With a refusal, the message serves only to write the response.
 func Parse(data []byte) (*Message, *Refusal) {
+	m, refusal := parse(data)
+	if refusal == nil && m.hasInput {
+		return m.withoutOwnRound()
+	}
+	return m, refusal
+}
+
+func parse(data []byte) (*Message, *Refusal) {
 	m := &Message{Data: data}
 	r := strictjson.Open(data, strictjson.Limits{Depth: maxDepth, Members: maxMembers})
 	if r.Peek() == '[' {
@@ -133,7 +145,8 @@ func (m *Message) readParams(r *strictjson.Reader) {
 			m.readMeta(r)
 		case "taskId":
 			m.task, m.namesTasks = readName(r), true
-		case "inputResponses": // listed so that other spellings are refused
+		case "inputResponses", "requestState":
+			m.hasInput = true
 			r.Skip()
 		case "requestId":
 			m.cancels = readID(r)
@@ -142,7 +155,7 @@ func (m *Message) readParams(r *strictjson.Reader) {
 		default:
 			m.readCompletion(r, name)
 		}
-	}, "name", "uri", "arguments", "_meta", "taskId", "inputResponses", "requestId", "notifications", "ref", "argument", "context")
+	}, "name", "uri", "arguments", "_meta", "taskId", "inputResponses", "requestState", "requestId", "notifications", "ref", "argument", "context")
 }
 
 func (m *Message) readMeta(r *strictjson.Reader) {

@@ -19,6 +19,7 @@ const (
 	codeInvalidParams  = -32602
 	codeHeaderMismatch = -32020
 	codeVersion        = -32022
+	codeOpenURL        = -32042 // only in 2025-11-25
 	codeNoResource     = -32002 // before 2026-07-28
 )
 
@@ -66,12 +67,13 @@ func notAdmitted(m *Message, missing need, r *guard.Refusal) *Refusal {
 
 // details let programs act on a refusal.
 type details struct {
-	Code      identity.Code `json:"code"`
-	CallID    string        `json:"call_id,omitempty"`
-	PolicyID  string        `json:"policy_id,omitempty"`
-	Approval  string        `json:"approval_id,omitempty"`
-	Supported []string      `json:"supported,omitempty"`
-	Requested string        `json:"requested,omitempty"`
+	Code        identity.Code `json:"code"`
+	CallID      string        `json:"call_id,omitempty"`
+	PolicyID    string        `json:"policy_id,omitempty"`
+	Approval    string        `json:"approval_id,omitempty"`
+	ApprovalURL string        `json:"approval_url,omitempty"`
+	Supported   []string      `json:"supported,omitempty"`
+	Requested   string        `json:"requested,omitempty"`
 }
 
 func (r *Refusal) describe() (text, data []byte) {
@@ -80,11 +82,12 @@ func (r *Refusal) describe() (text, data []byte) {
 		d.Supported = []string{revision, "2025-11-25", "2025-06-18", "2025-03-26"}
 	}
 	if r.Decision != nil {
-		d.PolicyID, d.Approval = r.Decision.PolicyID, r.Decision.Approval
+		d.PolicyID, d.Approval, d.ApprovalURL = r.Decision.PolicyID, r.Decision.Approval, r.Decision.ApprovalURL
 	}
 	switch {
-	case r.Code == identity.CodeApprovalRequired && d.Approval != "":
-		message = "Approval " + d.Approval + " is pending: " + message + ". Once it is approved, call again with the same arguments."
+	case r.Pending() != "":
+		message = "Approval " + d.Approval + " is pending: " + message + ". The tool was not called. Show the user this link: " + d.ApprovalURL +
+			" Once it is approved, call again with the same arguments."
 	case d.PolicyID != "":
 		message = "Refused by policy " + d.PolicyID + ": " + message
 	}
@@ -98,6 +101,9 @@ func (r *Refusal) Response(m *Message) []byte {
 	id := ID("null")
 	if m.IsRequest() {
 		id = m.ID
+	}
+	if response := r.elicit(m, text, data); response != nil {
+		return response
 	}
 	if r.Decision == nil || m.Method != "tools/call" {
 		return fmt.Appendf(nil, `{"jsonrpc":"2.0","id":%s,"error":{"code":%d,"message":%s,"data":%s}}`, id, cmp.Or(r.rpcCode, r.Status), text, data)

@@ -33,6 +33,8 @@ func (x *exchange) inspect(response *http.Response) error {
 		delete(h, headerSession)
 	case session == x.peer.Session:
 		h[headerSession] = x.request.Header[headerSession]
+	case x.peer.OpensURLs || x.message.DeclaresURLs():
+		h.Set(headerSession, x.seal(x.peer.Caller, sealURLSession, session))
 	default:
 		h.Set(headerSession, x.seal(x.peer.Caller, sealSession, session))
 	}

@@ -11,9 +11,10 @@ import (
 
 // Purposes of a seal. One kind of id never passes as another.
 const (
-	sealSession = "session"
-	sealEvent   = "event"
-	sealTask    = "task"
+	sealSession    = "session"
+	sealURLSession = "session with URL elicitation" // every gateway thus knows the client's capability
+	sealEvent      = "event"
+	sealTask       = "task"
 )
 
 const sealBytes = 16

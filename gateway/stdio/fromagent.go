@@ -23,7 +23,7 @@ func (r *relay) fromAgent(l line) bool {
 	m, refusal := r.parse(l)
 	unreadable := refusal != nil && m.Method == ""
 	if refusal == nil {
-		refusal = r.forward(m)
+		refusal = r.forwardOrWait(m)
 	}
 	switch {
 	case refusal == nil:
@@ -58,19 +58,18 @@ func (r *relay) admit(m *mcp.Message) (*mcp.Call, *mcp.Refusal) {
 		return nil, mcp.Refused(refused)
 	}
 	r.mu.Lock()
-	used := r.abandoned[m.ID] || r.pending[m.ID] != nil
+	used := r.abandoned[m.ID] || r.pending[m.ID] != nil || r.waiting[m.ID] != nil
 	r.mu.Unlock()
 	if used && m.IsRequest() { // it could collect the result of a stopped call
 		return nil, mcp.UsedID(m.ID)
 	}
-	return r.enforcer.Admit(mcp.Peer{Caller: caller, Session: "stdio"}, m, func(request *guard.Request) (*guard.Call, *guard.Refusal) {
+	return r.enforcer.Admit(mcp.Peer{Caller: caller, Session: "stdio", OpensURLs: r.opensURLs}, m, func(request *guard.Request) (*guard.Call, *guard.Refusal) {
 		return r.route.Admit(r.life, request)
 	})
 }
 
+// forward needs the lock admitting.
 func (r *relay) forward(m *mcp.Message) *mcp.Refusal {
-	r.admitting.Lock()
-	defer r.admitting.Unlock()
 	call, refusal := r.admit(m)
 	if refusal != nil {
 		return refusal

@@ -39,6 +39,10 @@ type relay struct {
 	responses sync.WaitGroup // until each request has its response, except for subscriptions
 	explained sync.WaitGroup // errors of ended calls that are being written
 
+	// admitting guards these.
+	opensURLs bool                          // the client has declared URL elicitation
+	waiting   map[mcp.ID]context.CancelFunc // requests that wait for an approval
+
 	cancellations sync.Map // from the id of an unanswered tasks/cancel to its chan mcp.Cancellation
 
 	mu          sync.Mutex
@@ -52,7 +56,7 @@ type relay struct {
 func newRelay(o *Options, route *guard.Route, enforcer *mcp.Enforcer) *relay {
 	r := &relay{
 		Options: o, route: route, enforcer: enforcer, failures: make(chan error, 1),
-		open: map[*request]struct{}{}, pending: map[mcp.ID]*request{}, abandoned: map[mcp.ID]bool{},
+		open: map[*request]struct{}{}, pending: map[mcp.ID]*request{}, abandoned: map[mcp.ID]bool{}, waiting: map[mcp.ID]context.CancelFunc{},
 	}
 	r.life, r.end = context.WithCancelCause(context.Background())
 	r.session = &session{Tokens: o.Tokens, route: route, life: r.life, scopesChanged: make(chan struct{}, 1)}

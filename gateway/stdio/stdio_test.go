@@ -15,7 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/gateway/mcp"
+	"github.com/deputy-id/deputy/identity"
 	"github.com/deputy-id/deputy/test/testgateway"
 )
 
@@ -112,6 +114,7 @@ func TestRelay(t *testing.T) {
 		"nothing of a stopped call reaches the agent":  testStop,
 		"a server that does not read delays no stop":   testBlockedServer,
 		"a new token may change only the scopes":       testNewToken,
+		"a wait for an approval blocks nothing":        testApproval,
 		"renewal ends at a stop":                       testRenewal,
 		"an exit ends the calls and the process group": testExit,
 		"a signal ends a server that ignores it":       testSignal,
@@ -277,4 +280,22 @@ func testBadToken(s *scene) {
 	s.start()
 	require.Contains(s, testgateway.Receive(s.T, s.exit), "revoked")
 	require.Nil(s, s.Server.Process)
+}
+
+func testApproval(s *scene) {
+	testgateway.NeedApproval(s.T, s.files.Admin, s.agent.ID)
+	token, err := s.files.Admin.CreateAPIToken(s.Context(), wire.APITokenRequest{Name: "approver", Roles: []identity.Role{identity.RoleApprover}})
+	require.NoError(s, err)
+	approver, err := client.New(client.Options{Addresses: []string{s.files.Cluster.URL(0)}, Token: token.Token})
+	require.NoError(s, err)
+	s.start()
+	s.client.send(read(1))
+	refusal := testgateway.Receive(s.T, s.client.lines)
+	const accepted = `"name":"read","inputResponses":{"deputy-approval":{"action":"accept"}}`
+	s.client.send(message(2, "tools/call", accepted), `{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":2}}`, message(3, "tools/call", accepted))
+	s.refused(read(3), "use a new id")
+	s.call(message(4, "ping", ""), result(4, ""))
+	testgateway.Approve(s.T, approver, refusal)
+	s.server.expect(read(3))
+	pass(s.server, s.client, result(3, ""))
 }

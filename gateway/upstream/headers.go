@@ -23,10 +23,19 @@ func withheld(name string) bool {
 		strings.ContainsAny(name, "_.") && !strings.HasPrefix(name, "Mcp-Param-")
 }
 
+// Passes reports whether a header of the agent reaches the tool, unless it is hop-by-hop.
+func (u *Upstream) Passes(caller *guard.Caller, name string, values []string) bool {
+	return passes(caller, name, values) && (u.o.Secret == nil || name != u.o.Secret.header)
+}
+
+func passes(caller *guard.Caller, name string, values []string) bool {
+	return !withheld(name) && !slices.ContainsFunc(values, caller.Exposes)
+}
+
 // Identify replaces the agent's credentials with its checked identity.
 func Identify(h http.Header, c *guard.Call) {
 	for name, values := range h {
-		if withheld(name) || slices.ContainsFunc(values, c.Caller.Exposes) {
+		if !passes(c.Caller, name, values) {
 			delete(h, name)
 		}
 	}
