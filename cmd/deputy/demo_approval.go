@@ -8,6 +8,7 @@ import (
 	"regexp"
 
 	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/identity"
 )
 
@@ -24,7 +25,10 @@ func (s *story) approveCall() {
 	}
 	file := s.file("drafts-need-approval.cedar")
 	s.failure = os.WriteFile(file, []byte(demoApprovalPolicy), 0o600)
-	s.run(1, nil, "policy put drafts-need-approval --mode enforce --wait fenced -f", file)
+	s.run(1, nil, "policy put drafts-need-approval -f", file)
+	if s.failure == nil { // the fence waits until the gateway knows the policy
+		_, s.failure = s.nodes[0].client.SetPolicyMode(s.ctx, "drafts-need-approval", identity.PolicyEnforce, client.Fenced(readyTimeout))
+	}
 	var session wire.Session
 	s.run(1, &session, "session create --agent inbox-assistant --principal user@company.com --scope gmail.draft --reason", "answer the invoice")
 	draft := func() string {
