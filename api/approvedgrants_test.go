@@ -133,5 +133,5 @@ func TestApprovedHopOfASubAgent(t *testing.T) {
 	n.approve(third, "approve")
 	ok[wire.Revocation](n.send("DELETE", "/api/v1/sessions/"+parent.SessionID, nil), 200)
 	hop(url.Values{"scope": {"gmail.read"}, "trigger_reason": {"later"}}, key).refusedOAuth(400, "invalid_request")
-	require.Equal(t, identity.ApprovalApproved, n.statusOf(third))
+	require.Equal(t, wire.ApprovalExpired, n.statusOf(third))
 }

@@ -90,7 +90,7 @@ func (c *Call) MayCall() error {
 		}
 		return nil
 	}
-	if c.caller.User != nil && c.caller.Token == nil { // authenticated by their identity provider
+	if c.caller.User != nil && (c.caller.Token == nil || c.route.SignedIn) { // authenticated by their identity provider
 		return nil
 	}
 	return RequireRole(c.caller.Token, c.route.Roles)

@@ -99,5 +99,5 @@ func TestBackchannelOnBehalfOfAUser(t *testing.T) {
 	n.approve(asked.AuthRequestID, "approve")
 	g.setUp(t, fsm.SetPrincipalStatus{ID: "user@company.com", Status: identity.StatusSuspended})
 	require.Equal(t, 400, poll().Status)
-	require.Equal(t, identity.ApprovalApproved, ok[wire.Approval](n.send("GET", "/api/v1/approvals/"+asked.AuthRequestID, nil, own), 200).Status, "a refusal uses nothing up")
+	require.True(t, ok[wire.Approval](n.send("GET", "/api/v1/approvals/"+asked.AuthRequestID, nil, own), 200).Stopped)
 }

@@ -54,6 +54,8 @@ type Route struct {
 	User bool
 	// People accepts an ID token as well as an API token or a sign-in. The handler decides what the caller may do.
 	People bool
+	// SignedIn also admits a person's sign-in that has none of the Roles. The handler decides what the person may do.
+	SignedIn bool
 	// Clients says that agents and applications may call it as well, with their own credentials.
 	Clients bool
 	// Once says that a write is not repeated where its outcome is unknown.

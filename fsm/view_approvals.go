@@ -64,8 +64,8 @@ func countPending(t *btree.BTreeG[named[*identity.Approval]], wanted *identity.A
 	return ofUser, ofAgent
 }
 
-// repeatWindow is how long a gateway's call keeps its answer. A gateway gives up on a decision after ten seconds.
-const repeatWindow = time.Minute
+// sameCallWindow is how long a gateway's call keeps its answer. A gateway gives up on a decision after ten seconds.
+const sameCallWindow = time.Minute
 
 // Use is an attempt of a gateway's call to use an approval.
 type Use struct {
@@ -80,7 +80,7 @@ func (u Use) repeats(a *identity.Approval) bool {
 }
 
 func justUsed(a *identity.Approval, now identity.Instant) bool {
-	return a.Gateway && a.Status == identity.ApprovalConsumed && now < after(a.Used, repeatWindow)
+	return a.Gateway && a.Status == identity.ApprovalConsumed && now < after(a.Used, sameCallWindow)
 }
 
 // ApprovalUsedBy returns the approval with the wanted binding that the call has used within the last minute.

@@ -86,9 +86,6 @@ func roleCovers(c *api.Call, x *identity.Approval) bool {
 // listsApproval reports whether the approval is in the caller's list.
 func listsApproval(c *api.Call, x *identity.Approval) bool {
 	token := c.Caller().Token
-if token == nil {
-return false
-}
 	return token.Has(identity.RoleAuditor) || token.Has(identity.RoleOperator) || x.UserMayApprove && signedInAsUser(c, x) || roleCovers(c, x)
 }
 
@@ -101,8 +98,6 @@ func seesApproval(c *api.Call, x *identity.Approval) bool {
 		// Agents and applications may share a name, so the requester's name is not enough.
 		own := c.Caller().Application
 		return x.Kind == identity.ApprovalTool && (x.Application == own.Name || x.Application == own.Audience)
-case c.Caller().Token == nil:
-return false
 	case x.Kind == identity.ApprovalTool && c.Caller().Token.MayGuard(x.Application):
 		return true
 	}

@@ -32,20 +32,20 @@ func (a *handlers) approvalRoutes() []api.Route {
 			Request: wire.ApprovalRequest{}, Response: wire.Approval{}, Status: 201, Summary: "Request an approval, or get the existing one for the same request", Handler: a.createApproval,
 		},
 		{
-			Method: "GET", Path: path, Name: "listApprovals", Kind: api.KindRead, Roles: approvalLists, People: true, Query: filters,
+			Method: "GET", Path: path, Name: "listApprovals", Kind: api.KindRead, Roles: approvalLists, SignedIn: true, Query: filters,
 			Response: []wire.Approval{}, Status: 200, Summary: "List approvals by age", Handler: a.listApprovals,
 		},
 		{
-			Method: "GET", Path: path + "/{id}", Name: "getApproval", Kind: api.KindRead, Roles: approvalReaders, People: true, Clients: true,
+			Method: "GET", Path: path + "/{id}", Name: "getApproval", Kind: api.KindRead, Roles: approvalReaders, SignedIn: true, Clients: true,
 			Query:    []api.Param{{Name: "wait_seconds", Doc: "seconds to wait for a decision, 0 to 30", Type: "integer"}},
 			Response: wire.Approval{}, Status: 200, Summary: "Get an approval, or wait for its decision", Handler: a.getApproval,
 		},
 		{
-			Method: "POST", Path: path + "/{id}/approve", Name: "approve", Kind: api.KindWrite, Roles: approvers, People: true, Query: api.WriteQuery,
+			Method: "POST", Path: path + "/{id}/approve", Name: "approve", Kind: api.KindWrite, Roles: approvers, SignedIn: true, Query: api.WriteQuery,
 			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Approve another caller's request", Handler: a.decideApproval(true),
 		},
 		{
-			Method: "POST", Path: path + "/{id}/deny", Name: "deny", Kind: api.KindWrite, Roles: approvers, People: true, Query: api.WriteQuery,
+			Method: "POST", Path: path + "/{id}/deny", Name: "deny", Kind: api.KindWrite, Roles: approvers, SignedIn: true, Query: api.WriteQuery,
 			Request: wire.ApprovalDecision{}, Optional: true, Response: wire.Approval{}, Status: 200, Summary: "Deny a request, or withdraw an unused approval", Handler: a.decideApproval(false),
 		},
 		{
