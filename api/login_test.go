@@ -21,9 +21,18 @@ type loginScene struct {
 
 func newLoginScene(t *testing.T) loginScene {
 	t.Helper()
-	g := newGroup(t, 3, func(o *Options) { o.DemoSignIn = true })
+	g := newGroup(t, 3)
 	g.setUp(t, fsm.RotateGossip{Keys: [][]byte{make([]byte, 32)}})
-	return loginScene{g, ok[wire.NewSignIn](g.nodes[0].send("POST", SignInsPath, wire.SignInRequest{DemoPerson: "admin@example.com"}, anonymous), 201)}
+	const issuer, secret = "https://login.example.com", PrefixSignIn + "browser"
+	now, hash := identity.InstantOf(g.time()), identity.HashSecret(secret)
+	provider := identity.NewID(identity.PrefixIssuer, now, [10]byte{1})
+	g.setUp(t, fsm.TrustIssuer{Issuer: identity.TrustedIssuer{
+		ID: provider, Issuer: issuer, Principal: identity.ClaimEmail, Clients: []string{"web"}, Domains: []string{"example.com"},
+		SignIn: &identity.SignInSettings{Name: "Example", ClientID: "web", Scopes: "openid", GroupsClaim: "groups", Roles: demoSettings().Roles},
+	}})
+	g.setUp(t, fsm.LinkAccount{Account: identity.Account{Issuer: issuer, Subject: "1", Address: "admin@example.com", Groups: []string{"admins"}}})
+	g.setUp(t, fsm.StartSignIn{ID: identity.NewID(identity.PrefixAPIToken, now, [10]byte{1}), Hash: hash[:], Provider: provider, Subject: "1"})
+	return loginScene{g, wire.NewSignIn{Secret: secret, Me: ok[wire.Me](g.nodes[0].send("GET", "/api/v1/me", nil, token(secret)), 200)}}
 }
 
 func (s loginScene) start() wire.DeviceAuthorization {

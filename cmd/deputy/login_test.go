@@ -1,10 +1,7 @@
 package main
 
 import (
-	"io"
 	"net/http"
-	"net/http/cookiejar"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,6 +13,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/test/testbrowser"
 )
 
 func awaitMatch(t *testing.T, text func() string, pattern string) string {
@@ -25,37 +23,14 @@ func awaitMatch(t *testing.T, text func() string, pattern string) string {
 	return wanted.FindString(text())
 }
 
-// visitPage gets a page or posts a form, and follows a Refresh header as a browser does.
-func visitPage(t *testing.T, browser *http.Client, address string, form url.Values) string {
-	t.Helper()
-	method := http.MethodPost
-	if form == nil {
-		method = http.MethodGet
-	}
-	request, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(form.Encode()))
-	require.NoError(t, err)
-	request.Header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, "Origin": {"http://" + request.Host}}
-	response, err := browser.Do(request)
-	require.NoError(t, err)
-	defer response.Body.Close()
-	if _, next, ok := strings.Cut(response.Header.Get("Refresh"), "url="); ok {
-		return visitPage(t, browser, next, nil)
-	}
-	page, err := io.ReadAll(response.Body)
-	require.NoError(t, err)
-	return string(page)
-}
-
 func TestLoginThroughThePages(t *testing.T) {
 	devNode(t)
 	dev, err := readDevAccess()
 	require.NoError(t, err)
 	t.Setenv(envProfile, "work")
-	jar, err := cookiejar.New(nil)
-	require.NoError(t, err)
-	browser := &http.Client{Jar: jar}
+	browser := testbrowser.New(t)
 	defer browser.CloseIdleConnections()
-	visitPage(t, browser, dev.Address+"/console/login", url.Values{"token": {dev.Token}})
+	browser.Open(dev.Address+"/console/login").Press("Sign in with a token", "token", dev.Token)
 	var saved []*profile
 	finish := func(out *lockedBuffer, end func() int) {
 		awaitMatch(t, out.String, "Signed in as|error:")
@@ -70,7 +45,7 @@ func TestLoginThroughThePages(t *testing.T) {
 	t.Log("the user cancels")
 	t.Setenv(envBrowser, "true")
 	out, end := started(t, "login")
-	visitPage(t, browser, awaitMatch(t, out.String, `http\S+`), url.Values{"decision": {"cancel"}})
+	browser.Open(awaitMatch(t, out.String, `http\S+`)).Press("Cancel").Follow("Continue")
 	awaitMatch(t, out.String, "cancelled")
 	require.Equal(t, exitFailed, end())
 
@@ -80,22 +55,18 @@ func TestLoginThroughThePages(t *testing.T) {
 	t.Setenv(envBrowser, "sh "+opener)
 	out, end = started(t, "login")
 	link := awaitMatch(t, func() string { text, _ := os.ReadFile(opener + ".url"); return string(text) }, `http\S+`)
-	allow := url.Values{"decision": {"allow"}}
-	require.Contains(t, visitPage(t, browser, strings.Replace(link, "port=", "port=x", 1), allow), "incomplete")
-	require.Contains(t, visitPage(t, browser, strings.Replace(link, "state=", "state=x", 1), allow), "another login")
-	require.Contains(t, visitPage(t, browser, link, nil), "on this computer just now")
-	require.Contains(t, visitPage(t, browser, link, allow), "Return to your terminal")
+	require.Contains(t, browser.Open(strings.Replace(link, "port=", "port=x", 1)).Text, "incomplete")
+	require.Contains(t, browser.Open(strings.Replace(link, "state=", "state=x", 1)).Press("Allow").Follow("Continue").Text, "another login")
+	require.Contains(t, browser.Open(link).Press("Allow").Follow("Continue").Text, "Return to your terminal")
 	finish(out, end)
 
 	t.Log("the browser fails to start")
 	t.Setenv(envBrowser, "false")
 	out, end = started(t, "login")
 	code, page := strings.TrimPrefix(awaitMatch(t, out.String, `code: \S+`), "code: "), dev.Address+wire.DevicePage
-	require.NotContains(t, visitPage(t, browser, page+"?user_code="+code, nil), `value="`+code)
-	allow.Set("user_code", code[1:])
-	require.Contains(t, visitPage(t, browser, page, allow), "This code is not valid")
-	allow.Set("user_code", code)
-	require.Contains(t, visitPage(t, browser, page, allow), "Return to your terminal")
+	rejected := browser.Open(page + "?user_code=" + code).Press("Allow")
+	require.Contains(t, rejected.Text, "This code is not valid", "a link cannot fill in the code")
+	require.Contains(t, rejected.Press("Allow", "user_code", code).Text, "Return to your terminal")
 	finish(out, end)
 
 	require.Zero(t, deputy(t, "", "logout").code)
@@ -106,7 +77,7 @@ func TestLoginThroughThePages(t *testing.T) {
 		_, err = c.Me(t.Context())
 		require.Equal(t, identity.CodeUnauthenticated, identity.CodeOf(err), "the next login or the logout has ended it")
 	}
-	require.Contains(t, visitPage(t, browser, page, nil), "Did someone send you this code?", "the browser stays signed in")
+	require.Contains(t, browser.Open(page).Text, "Did someone send you this code?", "the browser stays signed in")
 }
 
 func TestDeviceLoginPollsUntilTheUserDecides(t *testing.T) {

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -25,7 +26,13 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asCommand) != "" {
 		main()
 	}
-	os.Exit(m.Run())
+	// A test that forgets to call alone must not use the developer's profiles.
+	home, err := os.MkdirTemp("", "deputy-home")
+	if err = errors.Join(err, os.Setenv("HOME", home), os.Setenv("XDG_CONFIG_HOME", home)); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(home)
+	m.Run()
 }
 
 var testNow = time.Date(2026, 4, 17, 8, 0, 0, 0, time.UTC)
