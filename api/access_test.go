@@ -97,6 +97,8 @@ func (c *callers) request(r *Route) (path string, body any, owned bool) {
 		body = url.Values{"grant_type": {grantClientCredentials}}
 	case "introspect", "revokeToken":
 		body = url.Values{"token": {c.session().AccessToken}}
+	case "signIn":
+		body = `{}`
 	case "checkRequest":
 		return r.Path, nil, true
 	case "introspectBatch":

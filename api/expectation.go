@@ -57,7 +57,7 @@ func (a *API) checkHeaders(c *Call) error {
 		}
 	}
 	if c.route.Kind != KindRead && c.route.Kind != KindWrite && c.route.Kind != KindLead ||
-		c.route.User || c.route.Clients || c.asApplication() {
+		c.route.User || c.route.People || c.route.Path == SignInsPath || c.route.Clients || c.asApplication() {
 		return nil
 	}
 	refusal := c.identifyToken()

@@ -44,6 +44,9 @@ func (c *Call) RedirectURIs() (uris []string) {
 
 // authenticateSignIn finds the caller of POST /api/v1/sign-ins.
 func (a *API) authenticateSignIn(c *Call) error {
+	if len(c.ctx.PostBody()) == 0 { // without a code, a missing credential is the first fault
+		return a.Authenticate(c, (*Call).identifyToken)
+	}
 	var r wire.SignInRequest
 	if err := cmp.Or(c.RequireRouteFormat(), c.Body(&r)); err != nil {
 		return cmp.Or(a.admit(c), err)

@@ -48,7 +48,7 @@ func (s *stubSessions) each(ask func(*stubSessions)) (asked []SessionNode) {
 }
 
 func (s *stubSessions) query(q SessionQuery) sessions.Query {
-	query := sessions.Query{Agent: q.Agent, Principal: q.Principal, After: q.After, Limit: q.Limit, Now: s.now()}
+	query := sessions.Query{Agent: q.Agent, Principal: q.Principal, Spellings: q.Spellings, After: q.After, Limit: q.Limit, Now: s.now()}
 	if q.Active {
 		query.Dead = func(handles []identity.Handle) bool { return s.n.revoked.Revoked(handles...) }
 	}

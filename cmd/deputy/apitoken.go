@@ -15,8 +15,8 @@ func (a *app) apiTokenCommand() *cobra.Command {
 	return group(&cobra.Command{Use: "api-token", Aliases: []string{"api-tokens"}, Short: "Manage the API tokens of operators, runtimes and gateways"},
 		a.apiTokenCreate(r), a.apiTokenDelete(r),
 		r.list("List API tokens without their secrets", "", func(in *input) (any, error) {
-			return list(in, in.client.APITokens, "ID NAME ROLES AGENTS CREATED BY EXPIRES APPLICATIONS", func(s *sheet, t *wire.APIToken) {
-				s.row(t.ID, t.Name, joined(t.Roles), brief(joined(t.Agents)), s.when(t.CreatedAt), t.CreatedBy, s.when(t.ExpiresAt), brief(joined(t.Applications)))
+			return list(in, in.client.APITokens, "ID NAME ROLES AGENTS CREATED BY EXPIRES APPLICATIONS PERSON", func(s *sheet, t *wire.APIToken) {
+				s.row(t.ID, t.Name, limitedRoles(t.Roles, t.Approves), brief(joined(t.Agents)), s.when(t.CreatedAt), t.CreatedBy, s.when(t.ExpiresAt), brief(joined(t.Applications)), t.Person)
 			})
 		}),
 	)
@@ -25,6 +25,7 @@ func (a *app) apiTokenCommand() *cobra.Command {
 func (a *app) apiTokenForm() *form {
 	var r wire.APITokenRequest
 	var roles names
+	var limit wire.ApproverLimit
 	var expiresIn int64
 	f := &form{request: &r, name: &r.Name, finish: func() error {
 		if len(roles) == 0 {
@@ -33,12 +34,17 @@ func (a *app) apiTokenForm() *form {
 		for _, role := range roles {
 			r.Roles = append(r.Roles, identity.Role(role))
 		}
+		if len(limit.OwnerGroups)+len(limit.Applications) > 0 {
+			r.Approves = &limit
+		}
 		r.ExpiresAt = a.expiry(expiresIn)
 		return nil
 	}}
 	f.flag(&roles, "role", "admin, operator, provisioner, runtime, approver, auditor or gateway (repeatable)", asStrings(identity.Roles())...)
 	f.flag((*names)(&r.Agents), "agent", "agent that the role runtime may run, or * for all (repeatable)")
 	f.flag((*names)(&r.Applications), "application", "application that the role gateway guards (repeatable)")
+	f.flag(&limit.OwnerGroups, "approve-owner-group", "limit the role approver to agents of this owner group (repeatable)")
+	f.flag(&limit.Applications, "approve-application", "limit the role approver to this application (repeatable)")
 	f.flag(inSeconds(&expiresIn), "expires-in", expiresInUsage)
 	return f
 }
@@ -51,7 +57,7 @@ func (a *app) apiTokenCreate(r resource) *cobra.Command {
 		return view{value: token, draw: func(s *sheet) {
 			s.field("Id", token.ID)
 			s.field("Name", token.Name)
-			s.field("Roles", joined(token.Roles))
+			s.field("Roles", limitedRoles(token.Roles, token.Approves))
 			s.field("Agents", joined(token.Agents))
 			s.field("Applications", joined(token.Applications))
 			s.field("Expires", s.when(token.ExpiresAt))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"reflect"
 
 	"github.com/spf13/cobra"
 
@@ -13,19 +14,20 @@ import (
 const maxKeysFile = identity.MaxKeysLength
 
 func (a *app) issuerCommand() *cobra.Command {
-	const examples = "--client-id web-app --email-domain example.com\n--client-id web-app --principal-claim sub --jwks-file keys.json"
+	const examples = "--client-id web-app --email-domain example.com\n--client-id web-app --principal-claim sub --jwks-file keys.json\n" +
+		"--sign-in-client-id deputy --sign-in-secret-file secret.txt --group-role platform=admin"
 	r := resource{app: a, path: "trusted-issuer", noun: "issuer", idName: "ID", sample: "iss_01ks8n1x5b5e5fh2wwt0rrnq7a"}
 	byURL := resource{app: a, path: r.path, noun: r.noun, idName: "URL", sample: "https://login.example.com"}
 	add := byURL.create("add", "Trust the ID tokens of an issuer", examples, a.issuerForm(), func(in *input) (any, error) {
 		return in.client.TrustIssuer(in.ctx, in.body)
 	})
 	add.MarkFlagsMutuallyExclusive("jwks-file", "jwks-uri")
-	remove := r.item("remove", "Stop trusting an issuer; existing sessions and delegations remain", "", func(in *input) (any, error) {
+	remove := r.item("remove", "Stop trusting an issuer and end its sign-ins; sessions and delegations remain", "", func(in *input) (any, error) {
 		deleted, err := in.client.DistrustIssuer(in.ctx, in.id)
 		return summary(deleted, "Removed", in.id), err
 	})
 	return group(&cobra.Command{Use: r.path, Aliases: []string{"trusted-issuers", "issuer"}, Short: "Manage the issuers whose ID tokens identify users"},
-		add, conditional(aliased(remove, "delete")),
+		add, a.issuerUpdate(r), conditional(aliased(remove, "delete")),
 		r.item("get", "Show a trusted issuer", "", func(in *input) (any, error) {
 			return in.client.TrustedIssuer(in.ctx, in.id)
 		}),
@@ -40,13 +42,25 @@ func (a *app) issuerCommand() *cobra.Command {
 func (a *app) issuerForm() *form {
 	var r wire.TrustedIssuerRequest
 	var keys string
-	f := &form{request: &r, name: &r.Issuer, finish: func() (err error) {
+	f := &form{request: &r, name: &r.Issuer}
+	signIn, readSecret := a.signInFlags(f)
+	f.finish = func() (err error) {
+		if signIn.ClientID != "" {
+			if r.SignIn = signIn; len(r.ClientIDs) == 0 {
+				r.ClientIDs = []string{signIn.ClientID}
+			}
+		} else if !reflect.ValueOf(*signIn).IsZero() {
+			return usagef("the sign-in settings need --sign-in-client-id")
+		}
+		if err := readSecret(); err != nil {
+			return err
+		}
 		if len(r.ClientIDs) == 0 {
 			return usagef("at least one --client-id is required: the aud claim of the ID tokens to accept")
 		}
 		r.JWKS, err = a.keysFile(keys)
 		return err
-	}}
+	}
 	f.flag(&r.ClientIDs, "client-id", "accept ID tokens with this aud claim (repeatable)")
 	f.flag((*string)(&r.PrincipalClaim), "principal-claim", "claim that contains the principal's id: email, which must be verified, or sub (default email)")
 	f.flag((*names)(&r.EmailDomains), "email-domain", "accept email addresses in this domain (repeatable; default: any)")
@@ -91,6 +105,7 @@ func (a *app) showIssuer(t *wire.TrustedIssuer) error {
 		default:
 			s.field("Keys", "by discovery")
 		}
+		s.signInSettings(t)
 		s.field("Created", s.when(t.CreatedAt))
 	})
 }

@@ -149,6 +149,7 @@ func TestExchangeAndConsentByCommandLine(t *testing.T) {
 	require.Contains(t, refused.err, "withdrew")
 
 	require.Equal(t, exitDone, deputy(t, "", "trusted-issuer", "remove", trusted.ID).code)
+	checkSignInSettings(t)
 	require.Equal(t, exitFailed, deputy(t, "", "consent", "list", "--id-token-file", idToken).code)
 	require.Equal(t, exitUsage, deputy(t, "", "consent", "list").code)
 }

@@ -40,6 +40,7 @@ func (a *app) principalCommand() *cobra.Command {
 		setStatus("deactivate", identity.StatusDeactivated, "Retire a principal"),
 		r.kill("revoke", wire.WaitCommitted, "Suspend a principal, end their sessions and withdraw their delegations", (*client.Client).KillPrincipal),
 		r.kill("kill", wire.WaitFenced, "Revoke a principal and wait until no node accepts their tokens", (*client.Client).KillPrincipal),
+		principalSignIns(r), principalSignOut(r), principalLink(r),
 		a.paged(r.item("delegations", "List a principal's delegations", "", func(in *input) (any, error) {
 			return listDelegations(in, func(ctx context.Context, l client.List) (*client.Page[wire.Delegation], error) {
 				return in.client.PrincipalDelegations(ctx, in.id, l)
@@ -61,6 +62,7 @@ func (a *app) showPrincipal(p *wire.Principal) error {
 		s.field("Id", p.ID)
 		s.field("Name", p.DisplayName)
 		s.field("Groups", commas(p.Groups))
+		s.accountLink(p.Link)
 		s.field("Status", string(p.Status))
 		s.field("Handle", string(p.Handle))
 		s.field("Created", s.when(p.CreatedAt))
