@@ -149,7 +149,7 @@ faults: ## kill -9 of real nodes and gateways under load, joins, restarts (FAULT
 gateway-faults: ## 1,000 stops and 10,000 calls while nodes and gateways fail; under four minutes
 	DEPUTY_FAULTS=1 DEPUTY_GATEWAY_FAULTS=full $(GO) test -count=1 -timeout 20m -v -run TestGateways ./test/faults/
 
-approval-faults: ## 1,000 approvals while nodes are killed and responses are lost; under a minute
+approval-faults: ## 1,000 approvals while nodes are killed and responses are lost
 	DEPUTY_FAULTS=1 DEPUTY_APPROVAL_FAULTS=full $(GO) test -count=1 -timeout 20m -v -run TestEachApprovalAllowsOneCall ./test/faults/
 
 idle: ## CPU time of three idle nodes against three idle members of etcd (needs etcd and etcdctl)

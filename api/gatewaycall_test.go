@@ -23,8 +23,8 @@ type guardedPayments struct {
 	gateway option
 }
 
-func newGuardedPayments(t *testing.T, options ...func(*Options)) *guardedPayments {
-	p := &guardedPayments{payments: newPayments(t, 2, options...)}
+func newGuardedPayments(t *testing.T) *guardedPayments {
+	p := &guardedPayments{payments: newPayments(t, 2)}
 	p.n = p.nodes[1]
 	p.gateway = token(ok[wire.APIToken](p.n.send("POST", "/api/v1/api-tokens", `{"name":"g","roles":["gateway"],"applications":["payments"]}`), 201).Token)
 	limit := wire.PolicyRequest{ID: "limit", Text: `forbid (principal, action, resource == Tool::"pay") when { context.arguments has amount && context.arguments.amount > 1000 };`}

@@ -30,6 +30,10 @@ func TestEachApprovalAllowsOneCall(t *testing.T) {
 	needsFaults(t)
 	s := newSite(t)
 	s.full = os.Getenv("DEPUTY_APPROVAL_FAULTS") == "full"
+	var agents []*subject // before the fence, so that every node knows them
+	for i := range approvalWorkers {
+		agents = append(agents, newSubject(t, s.admin, s.ledger, stopSession, fmt.Sprint("asker-", i), s.admin))
+	}
 	_, err := s.admin.CreatePolicy(within(t, requestWait), wire.PolicyRequest{
 		ID: "ask", Text: `@approval("required") forbid (principal, action == Action::"CallTool", resource) unless { context.approval };`,
 	}, client.Fenced(25*time.Second))
@@ -37,8 +41,7 @@ func TestEachApprovalAllowsOneCall(t *testing.T) {
 
 	load := &approvalLoad{site: s, ctx: within(t, 10*time.Minute)}
 	failures := make(chan error, approvalWorkers)
-	for i := range approvalWorkers {
-		agent := newSubject(t, s.admin, s.ledger, stopSession, fmt.Sprint("asker-", i), s.admin)
+	for i, agent := range agents {
 		go func() { failures <- load.work(agent, i) }()
 	}
 	for _, g := range s.gateways {
@@ -117,7 +120,7 @@ func (l *approvalLoad) decideAndRace(c *decidedCall) error {
 	at := mathrand.IntN(3)
 	id, err := l.send(c, at)
 	if err != nil || id == "" {
-		return cmp.Or(err, errors.New("a new call got no approval"))
+		return cmp.Or(err, errors.New("a new call got no approval: "+c.seen().last))
 	}
 	l.decided.Store(id, c)
 	decide := l.site.admin.Approve
@@ -159,6 +162,7 @@ func (l *approvalLoad) send(c *decidedCall, at int) (approval string, err error)
 		}
 		defer response.Body.Close()
 		body, _ := io.ReadAll(response.Body)
+		c.note(func(f *callFacts) { f.last = string(body) })
 		l.statuses.Store(response.Header.Get(wire.HeaderRequestID), response.StatusCode)
 		if found := approvalInRefusal.FindSubmatch(body); found != nil {
 			approval = string(found[1])
