@@ -25,6 +25,7 @@ BENCHTIME    ?= 1s
 BENCH_RUNS   ?= 3
 RACE_COUNT   ?= 5
 FAULT_ROUNDS ?= 20
+BROWSER_TESTS ?= *
 # Packages tested at once. Most tests wait for elections and leases, so this can exceed the number of cores.
 TEST_PACKAGES ?= 4
 # The slowest packages start first, so that none runs alone at the end.
@@ -63,7 +64,7 @@ CONCURRENT := ./revocation/... ./receipt/... ./proofs/... ./tokens/... ./fsm/...
 # The go command stamps nothing in a second worktree of a repository.
 COMMIT := $(shell git rev-parse --short=12 HEAD 2>/dev/null | tr -d '\n' && (git diff --quiet HEAD 2>/dev/null || echo +changes))
 
-.PHONY: build run quick test record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults gateway-faults approval-faults idle robustness sim upgrade testdata chains mutants long clean help
+.PHONY: build run quick test browser record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults gateway-faults approval-faults idle robustness sim upgrade testdata chains mutants long clean help
 
 build: ## build ./bin/deputy
 	$(GO) build -buildvcs=$(VCS) -ldflags '-X main.buildCommit=$(COMMIT)' -o $(BIN) ./cmd/deputy
@@ -80,6 +81,14 @@ test: ## all tests with the race detector; three to five minutes on two cores on
 	GORACE="atexit_sleep_ms=100 $(GORACE)" $(GO) test -race -vet=off -p $(TEST_PACKAGES) $(LONGEST) $(PACKAGES)
 	$(GO) test -vet=off ./gateway/http1/ ./audit/ ./fsm/ ./policy/... ./revocation/ ./sessions/
 	$(GO) test -vet=off -run 'Allocat|HundredThousandHandles|NobodySpeaks|FreshForHours|DenyFlood' ./api/ ./client/ ./cluster/ ./proofs/
+	@$(MAKE) --no-print-directory browser
+
+browser: $(if $(DEPUTY_BIN),,build) ## the pages in headless Chromium (BROWSER_TESTS=people, DEPUTY_SCREENSHOTS=DIR)
+	@if [ "$${CI:-}" != true ] && ! { [ -d test/thirdparty/node_modules/playwright-core ] && \
+		command -v "$${CHROMIUM:-chromium}" chromium-headless-shell >/dev/null; }; then \
+		echo "skipping the browser tests: install Chromium, and run npm ci --prefix test/thirdparty"; exit; fi; \
+	$(GO) build -buildvcs=false -o bin/browser/ ./test/thirdparty/browser/...; \
+	node --test --test-concurrency=3 --test-timeout=600000 --test-reporter=spec $(BROWSER_TESTS:%=test/thirdparty/browser/%.test.mjs)
 
 record: ## add the public interfaces of the commit RELEASE to test/compat
 	@[ -n "$(RELEASE)" ] || { echo "name the release: make record RELEASE=<commit>"; exit 2; }; \

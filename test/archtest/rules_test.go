@@ -426,11 +426,13 @@ var restrictions = []restricted{
 	},
 	{
 		path:      "github.com/zitadel/oidc",
+		users:     []string{"test/thirdparty"},
 		alsoTests: true,
 		reason:    "it stands for the clients that others have, in tests, and must not end up in the binary",
 	},
 	{
 		path:      "github.com/modelcontextprotocol/go-sdk",
+		users:     []string{"test/thirdparty"},
 		alsoTests: true,
 		reason:    "it stands for the clients that others have, in tests, and must not end up in the binary",
 	},
