@@ -39,6 +39,7 @@ func (a *app) demoCommand() *cobra.Command {
 		Long: `Run a cluster of three nodes, each a process with its own data folder, and walk through an example. The example
 mints a session at one node, introspects it at the second and revokes it at the third. Then it kills an agent in the
 middle of a call to an MCP server behind a gateway. It prints its commands so that you can copy them.
+An example agent on port 8405 then asks for your consent in a browser. Any user of this machine can sign in as an admin.
 Everything runs until Ctrl-C, and the next run uses the same data.
 
 With --base-port 8400, the nodes listen on 127.0.0.1, ports 8401-8403 (public), 8411-8413 (cluster),
@@ -68,6 +69,7 @@ type demo struct {
 	nodes   []*demoNode
 	gateway *demoChild
 	tools   string // the URL of the MCP server
+	helper  *mailHelper
 	cancel  context.CancelCauseFunc
 }
 
@@ -95,6 +97,10 @@ func (d *demo) run(ctx context.Context) (err error) {
 	}
 	defer tools.Close()
 	d.tools = "http://" + tools.Addr + "/mcp"
+	if d.helper, err = d.serveMailHelper(); err != nil {
+		return err
+	}
+	defer d.helper.server.Close()
 	defer func() { err = errors.Join(err, d.stopChildren()) }()
 
 	err = d.serve(ctx)

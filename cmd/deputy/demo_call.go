@@ -12,10 +12,11 @@ import (
 
 // demoCall is an MCP tool call of the demo's agent. An unexpected response fails the story.
 type demoCall struct {
-	story *story
-	tool  string
-	body  io.Closer
-	lines *bufio.Scanner
+	story  *story
+	tool   string
+	status int
+	body   io.Closer
+	lines  *bufio.Scanner
 }
 
 // demoReply has the fields of a progress notification, a result and an error.
@@ -47,7 +48,7 @@ func (c *demoCall) send(token, text string, status int) error {
 	if err != nil {
 		return err
 	}
-	c.body, c.lines = response.Body, bufio.NewScanner(response.Body)
+	c.status, c.body, c.lines = response.StatusCode, response.Body, bufio.NewScanner(response.Body)
 	if response.StatusCode != status {
 		return fmt.Errorf("%s returned %s, expected %d: %s", c.tool, response.Status, status, c.next().Error.Message)
 	}

@@ -30,7 +30,7 @@ func newDemoNode(dir string, number, basePort int) *demoNode {
 		id: id, title: "node " + id, dir: filepath.Join(dir, id), port: basePort + number,
 		purposes: map[int]string{publicOffset: "public", clusterOffset: "cluster", opsOffset: "ops", gossipOffset: "gossip"},
 	}}
-	n.args = []string{"server", "--config", n.path("deputy.yaml")}
+	n.args = []string{"server", "--config", n.path("deputy.yaml"), "--demo-sign-in"}
 	return n
 }
 

@@ -30,7 +30,7 @@ type story struct {
 
 func (d *demo) runExample(ctx context.Context) error {
 	s := &story{demo: d, ctx: ctx}
-	for _, chapter := range []func(){s.setUp, s.revokeSession, s.startGateway, s.killAgent, s.approveCall} {
+	for _, chapter := range []func(){s.setUp, s.revokeSession, s.startGateway, s.killAgent, s.approveCall, s.registerHelper} {
 		chapter()
 		if s.failure != nil {
 			return fmt.Errorf("the example failed after step %d: %w", s.step, s.failure)
@@ -49,8 +49,12 @@ func (d *demo) runExample(ctx context.Context) error {
     -H "Content-Type: application/json" -d '{"agent_id": "support-triage-agent"}'
 
 Logs are in %[5]s, metrics at http://%[6]s/metrics.
-Ctrl-C stops the nodes and the gateway. The next run uses the same data.
 `, shellWord(filepath.Join(d.dir, "env")), shellWord(os.Args[0]), d.nodes[0].url(), envToken, filepath.Join(d.dir, "*", "log"), d.nodes[0].address(opsOffset))
+	if d.gateway.running() {
+		fmt.Fprintf(d.out, "\nOpen %s in a browser: pick a name, let an agent read your mail, and take it back.\n", d.helper.url())
+		fmt.Fprintf(d.out, "Your agents and approvals are at %s/console\n\n", d.nodes[0].url())
+	}
+	fmt.Fprintln(d.out, "Ctrl-C stops the nodes and the gateway. The next run uses the same data.")
 	return nil
 }
 

@@ -142,6 +142,7 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 	require.True(t, into[wire.SessionState](t, "", "session", "get", session[1]).Revoked)
 
 	requireReadmeSteps(t, text)
+	requireBrowserTourWorks(t, text)
 	requireCommandsWork(t, text)
 	requireReadmeCommandsWork(t)
 
@@ -166,6 +167,7 @@ func TestDemoTellsItsStoryAndFindsItsDataAgain(t *testing.T) {
 	second := startDemo(t, dir, base)
 	second.says(t, "Ctrl-C stops the nodes")
 	requireReadmeSteps(t, second.out.String())
+	requireBrowserTourWorks(t, second.out.String())
 	require.NotContains(t, second.out.String(), "credential create", "the saved secrets are reused")
 	require.NotContains(t, second.out.String(), "api-token create")
 	require.Contains(t, second.out.String(), "agent support-triage-agent exists from an earlier run")
