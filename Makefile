@@ -64,7 +64,7 @@ CONCURRENT := ./revocation/... ./receipt/... ./proofs/... ./tokens/... ./fsm/...
 # The go command stamps nothing in a second worktree of a repository.
 COMMIT := $(shell git rev-parse --short=12 HEAD 2>/dev/null | tr -d '\n' && (git diff --quiet HEAD 2>/dev/null || echo +changes))
 
-.PHONY: build run quick test browser record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults gateway-faults approval-faults idle robustness sim upgrade testdata chains mutants long clean help
+.PHONY: build run quick test browser record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults gateway-faults approval-faults consent-faults idle robustness sim upgrade testdata chains mutants long clean help
 
 build: ## build ./bin/deputy
 	$(GO) build -buildvcs=$(VCS) -ldflags '-X main.buildCommit=$(COMMIT)' -o $(BIN) ./cmd/deputy
@@ -160,6 +160,9 @@ gateway-faults: ## 1,000 stops and 10,000 calls while nodes and gateways fail; u
 
 approval-faults: ## 1,000 approvals while nodes are killed and responses are lost
 	DEPUTY_FAULTS=1 DEPUTY_APPROVAL_FAULTS=full $(GO) test -count=1 -timeout 20m -v -run TestEachApprovalAllowsOneCall ./test/faults/
+
+consent-faults: ## 10,000 refreshes and codes while nodes fail and responses are lost
+	DEPUTY_FAULTS=1 DEPUTY_CONSENT_FAULTS=full $(GO) test -count=1 -timeout 10m -v -run TestConsentSurvivesFaults ./test/faults/
 
 idle: ## CPU time of three idle nodes against three idle members of etcd (needs etcd and etcdctl)
 	DEPUTY_IDLE=1 $(GO) test -count=1 -timeout 10m -v -run TestIdleNodes ./test/faults/

@@ -39,9 +39,18 @@ func (a *handlers) tokenFromChain(c *api.Call) error {
 	if err := underChain(c, chain); err != nil {
 		return err
 	}
-	return a.issue(c, fasthttp.StatusOK, func(b []byte, _ *identity.Session) []byte {
+	err := a.issue(c, fasthttp.StatusOK, func(b []byte, _ *identity.Session) []byte {
 		return api.AppendJSONString(append(b, `,"refresh_token":`...), chain.Next(token).Text())
 	})
+	if api.Problems[identity.CodeOf(err)].OAuth == "invalid_grant" { // such as a deny that the log may never confirm
+		return consentChanged()
+	}
+	return err
+}
+
+// consentChanged leaves the verdict to the leader, at the client's next attempt.
+func consentChanged() error {
+	return identity.Errorf(identity.CodeNotFresh, "the consent is being changed or stopped").WithHint("repeat the request")
 }
 
 // checkChainForm refuses what is wrong in any state.
@@ -150,7 +159,7 @@ func underChain(c *api.Call, chain *identity.RefreshChain) error {
 		c.Session.Lent, ended = c.View().CheckChain(chain, c.Now())
 	}
 	if chain == nil || ended != nil {
-		return identity.Errorf(identity.CodeNotFresh, "the consent changed during the request").WithHint("repeat the request")
+		return consentChanged()
 	}
 	if err := cmp.Or(readTerms(c), readPurpose(c)); err != nil {
 		return err

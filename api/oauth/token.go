@@ -26,8 +26,13 @@ func (a *handlers) token(c *api.Call) error {
 		return a.tokenForDevice(c)
 	}
 	c.Audit.Kind = audit.KindMint
-	if grant := api.TextOf(c.Form().Value(api.FormGrantType)); (grant == api.GrantCode || grant == api.GrantRefresh) && c.View().Format() >= 2 {
-		return a.tokenFromChain(c)
+	if grant := api.TextOf(c.Form().Value(api.FormGrantType)); grant == api.GrantCode || grant == api.GrantRefresh {
+		if c.View().Format() >= 2 {
+			return a.tokenFromChain(c)
+		}
+		if err := a.RequireLease(c); err != nil { // a restarted node has format 1 until it replays its log
+			return err
+		}
 	}
 	if err := a.Authenticate(c, (*api.Call).IdentifyAgent); err != nil {
 		return err
