@@ -61,8 +61,8 @@ func (a *API) isPage(ctx *fasthttp.RequestCtx) bool {
 	switch path := string(ctx.Path()); path {
 	case "/": // programs still get a problem document
 		return bytes.Contains(ctx.Request.Header.Peek(fasthttp.HeaderAccept), []byte(MediaHTML))
-	case consentPagePath:
-		return a.FSM.View().Format() >= 2
+	case consentPagePath: // a node without a lease may not know the format yet
+		return a.Freshness.Lease() == 0 || a.FSM.View().Format() >= 2
 	default:
 		return strings.HasPrefix(path+"/", "/console/")
 	}

@@ -62,7 +62,7 @@ func activityText(a wire.Activity) string {
 	case a.Kind == "approval":
 		return "Needed an approval"
 	case a.Kind == "tool":
-		return "Finished " + cmp.Or(a.Tool, "a call") + " in " + application
+		return "Finished " + cmp.Or(a.Tool, "a call")
 	case a.Tool != "":
 		return "Called " + a.Tool + " in " + application
 	case a.Kind == "mint" || a.Kind == "exchange":

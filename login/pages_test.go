@@ -136,6 +136,15 @@ func TestPagesClaimNothingDuringAnOutage(t *testing.T) {
 	require.Equal(t, web.LoginPath, s.Open(site).URL.Path)
 }
 
+func TestARunningCallIsNotShownAsDone(t *testing.T) {
+	s := newScripted(t)
+	s.responses["me/activity"] = wire.ActivityPage{
+		Records: []wire.Activity{{Kind: "evaluate", Agent: "helper", Tool: "watch", Application: "mail", Decision: "allowed", Outcome: "success"}},
+		Nodes:   []wire.AuditNode{{ID: "n3"}},
+	}
+	require.Regexp(t, "Node n3 did not respond.*Called watch in mail helper Allowed", s.visit(myAgentsPath).Text)
+}
+
 func TestAStopUpdatesItselfUntilItHasAReceipt(t *testing.T) {
 	s := newScripted(t)
 	fence := &wire.Fence{Now: 1000, Stops: []wire.StopRecord{{AgentID: "helper"}}, Unknown: []wire.FenceGap{{Detail: "counts are partial"}}}

@@ -20,6 +20,7 @@ func (s *Site) funcs(base string) template.FuncMap {
 		"seconds":  func(n int64) string { return Duration(time.Duration(n) * time.Second) },
 		"count":    Count,
 		"sentence": sentence,
+		"withCode": withCode,
 		"isolate":  isolate,
 		"visible":  visible,
 	}

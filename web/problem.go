@@ -90,7 +90,11 @@ func (r *Request) Unauthenticated(err error) bool {
 // fail responds with an error. It never deletes the sign-in cookie.
 func (r *Request) fail(err error) {
 	if r.Unauthenticated(err) && r.URL.Path != LoginPath {
-		_ = r.Redirect(LoginFor(r.Here()))
+		target := LoginFor(r.Here())
+		if !r.reads() {
+			target = LoginPath + "?unsent=1&return=" + url.QueryEscape(r.Here())
+		}
+		_ = r.Redirect(target)
 		return
 	}
 	p := r.Explain(err)

@@ -106,7 +106,7 @@ func TestOnlyACertainRefusalLeadsToSignIn(t *testing.T) {
 	f.status, f.body = 401, wire.Problem{Type: wire.ProblemType + "unauthenticated"}
 	require.Equal(t, "/deputy/console/login?return=%2Fconsole%2Fx", f.get().Header().Get("Location"))
 	w := f.send("POST", "/console/x", "Origin", origin, "Referer", origin+"/deputy/console/form")
-	require.Equal(t, "/deputy/console/login?return=%2Fconsole%2Fform", w.Header().Get("Location"))
+	require.Equal(t, "/deputy/console/login?unsent=1&return=%2Fconsole%2Fform", w.Header().Get("Location"))
 
 	f.header.Set(wire.HeaderFresh, "false")
 	for status, code := range map[int]string{401: "unauthenticated", 503: "audit-unavailable"} {
@@ -143,6 +143,7 @@ func TestUntrustedTextStaysText(t *testing.T) {
 	for _, hidden := range []string{"\x00", "\r", "\u200b", "\u00a0", "\u3164", "\ufe0f", "\U000e0041", "a" + strings.Repeat("\u0301", 9)} {
 		require.True(t, HasHidden(hidden), "%+q", hidden)
 	}
+	require.EqualValues(t, "&lt;<code>&lt;</code>`&lt;", withCode("<`<``<"))
 	require.False(t, HasHidden("Grüße, 世界\nनमस्ते"))
 }
 

@@ -79,6 +79,18 @@ func isolate(value any) template.HTML {
 	return template.HTML(text)
 }
 
+// withCode shows the commands that a hint has in backticks as code.
+func withCode(text string) (out template.HTML) {
+	for {
+		parts := strings.SplitN(text, "`", 3)
+		if len(parts) < 3 {
+			return out + isolate(text)
+		}
+		out += isolate(parts[0]) + "<code>" + isolate(parts[1]) + "</code>"
+		text = parts[2]
+	}
+}
+
 func visible(value any) string { return reveal(textOf(value), "[%U]") }
 
 // HasHidden reports whether a page marks characters of this text.
