@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"encoding/json"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +12,9 @@ import (
 	"github.com/deputy-id/deputy/gateway/guard"
 	"github.com/deputy-id/deputy/identity"
 )
+
+// maxDiscard bounds the bytes that the gateway reads of a refused body.
+const maxDiscard = 4 << 20
 
 // route is one entry of the router.
 type route struct {
@@ -30,6 +34,10 @@ func (t *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if refusal := t.serve(w, r); refusal != nil {
 		t.unrouted.WithLabelValues(string(refusal.Code)).Inc()
 		refusal.Write(w)
+	}
+	// net/http closes such a connection with its body unread. The reset would overtake the refusal.
+	if r.Close && r.ContentLength != 0 && w.Header().Get(guard.HeaderRefusal) != "" && http.NewResponseController(w).Flush() == nil {
+		_, _ = io.CopyN(io.Discard, r.Body, maxDiscard)
 	}
 }
 
