@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -196,7 +197,7 @@ func (c *callers) row(r *Route) string {
 		}
 		may = append(may, o.any)
 	}
-	return fmt.Sprintf("| `%s` | %s |", r.pattern(), strings.Join(may, ", "))
+	return fmt.Sprintf("| `%s` | %s |", r.pattern(), cmp.Or(strings.Join(may, ", "), "only a sign-in")) // the one credential that callers lacks
 }
 
 func TestRoutesLetInWhomTheTableNames(t *testing.T) {

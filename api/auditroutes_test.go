@@ -12,6 +12,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/audit"
+	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 )
 
@@ -173,6 +174,7 @@ func TestEveryDecisionOfTheRouteTableIsRecorded(t *testing.T) {
 	require.GreaterOrEqual(t, refused.Status, 400)
 	require.Equal(t, one("cluster restoreSnapshot allowed cluster/snapshot"), records)
 
+	requireSignInRecords(t, s.told)
 	for _, route := range allRoutes(t) {
 		reads := route.Kind == KindPublic || route.Kind == KindRead && route.Produces != MediaBinary
 		require.Equal(t, !reads, s.told[route.Name], "%s: say above what it leaves, if it decides or changes anything", route.Name)
@@ -201,4 +203,33 @@ func (s *story) refusals() {
 		require.Len(s.t, records, 1, route.Name)
 		require.Contains(s.t, records[0], fmt.Sprint(kind, " ", route.Name, " denied"))
 	}
+}
+
+// requireSignInRecords covers the routes that need an identity provider.
+func requireSignInRecords(t *testing.T, told map[string]bool) {
+	p := newStubProvider(t)
+	s := &story{lent: p.lent, t: t, told: told}
+	p.g.setUp(t, fsm.RotateGossip{Keys: [][]byte{make([]byte, 32)}})
+	write := func(route, method, path string, body any, options ...option) answer {
+		t.Helper()
+		a, records := s.asksFor(route, method, "/api/v1"+path, body, options...)
+		require.Less(t, a.Status, 400, "%s: %s", route, a.Body)
+		require.Len(t, records, 1, route)
+		require.Contains(t, records[0], " "+route+" allowed")
+		return a
+	}
+	write("patchTrustedIssuer", "PATCH", "/trusted-issuers/"+p.id, `{"sign_in":{"name":"Example"}}`)
+	browser := bearer(ok[wire.NewSignIn](write("signIn", "POST", "/sign-ins", p.code(nil, nil), anonymous), 201).Secret)
+	write("putClient", "PUT", "/clients/editor", wire.OAuthClientRequest{RedirectURIs: []string{editorCallback}, Scopes: "gmail.read"})
+	write("decideConsent", "POST", "/me/consents", (&consentFlow{clientID: "editor"}).decision(), browser)
+	write("deleteClient", "DELETE", "/clients/editor", nil)
+
+	challenge := identity.HashSecret(editorVerifier)
+	login := ok[wire.Login](write("decideLogin", "POST", "/me/logins", wire.LoginDecision{Challenge: b64(challenge[:]), Allow: true}, browser), 200)
+	terminal := ok[wire.Token](write("redeemLogin", "POST", "/logins/token", wire.LoginRedemption{Code: login.Code, Verifier: editorVerifier}, anonymous), 200)
+	write("signOut", "DELETE", "/me/sign-in", nil, bearer(terminal.AccessToken))
+	write("endMySignIn", "DELETE", "/me/sign-ins/"+ok[[]wire.SignIn](s.n.send("GET", "/api/v1/me/sign-ins", nil, browser), 200)[0].ID, nil, browser)
+	write("endSignIns", "DELETE", "/principals/user@example.com/sign-ins", nil)
+	p.redeem(p.code(claimSet{"sub": "2"}, nil))
+	write("resolveLink", "POST", "/principals/user@example.com/link", wire.LinkResolution{Subject: "2", Decision: "reject"})
 }

@@ -103,7 +103,7 @@ func TestAuthenticationIsRequired(t *testing.T) {
 	n := newGroup(t, 1).nodes[0]
 	for i := range n.api.routes {
 		route := &n.api.routes[i]
-		if route.Kind == KindPublic || underOAuth(route.Path) {
+		if route.Kind == KindPublic || underOAuth(route.Path) || route.Path == LoginTokenPath { // its body has the credential
 			continue
 		}
 		path := strings.NewReplacer("{id}", "x", "{credential}", "y").Replace(route.Path)

@@ -103,7 +103,7 @@ func TestBrowsersMayReadPublicDocumentsAndNothingElse(t *testing.T) {
 		require.Contains(t, ask.Header.Get("Allow"), "GET")
 		read := n.send("GET", route.Path, nil)
 		want := ""
-		if route.Kind == KindPublic {
+		if route.Kind == KindPublic && !strings.HasPrefix(route.Path, "/api/") { // only Deputy's own pages need those
 			want = "*"
 			require.Equal(t, "*", ask.Header.Get("Access-Control-Allow-Headers"))
 		}

@@ -8,6 +8,7 @@ import (
 	gotoken "go/token"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -259,7 +260,8 @@ func TestDocumentListsExactlyTheRoutes(t *testing.T) {
 		require.Contains(t, d.Paths[route.Path], strings.ToLower(route.Method))
 		require.False(t, names[route.Name], "operation ids are unique: %s", route.Name)
 		names[route.Name] = true
-		if !route.User && (route.Kind == KindRead || route.Kind == KindWrite || route.Kind == KindMint) {
+		aboutTheCaller := route.User || route.People || slices.Contains([]string{"signIn", "signOut", "decideLogin"}, route.Name)
+		if !aboutTheCaller && (route.Kind == KindRead || route.Kind == KindWrite || route.Kind == KindMint) {
 			require.NotEmpty(t, route.Roles, "%s names its roles", route.pattern())
 		}
 	}

@@ -137,7 +137,11 @@ func TestReleasedNumbersKeepTheirMeaning(t *testing.T) {
 		}
 		byFormat[k.since][typ] = k.name
 	}
-	require.Equal(t, map[Type]string{52: "stop-pair", 53: "activate-pair", 61: "save-fence", 88: "delete-join-token", 140: "register-gateway", 141: "deregister-gateway", 142: "forget-gateway", 180: "decide-login", 181: "redeem-login"}, byFormat[2])
+	require.Equal(t, map[Type]string{
+		35: "link-account", 36: "resolve-link", 52: "stop-pair", 53: "activate-pair", 61: "save-fence", 72: "start-sign-in", 73: "end-sign-ins",
+		88: "delete-join-token", 122: "configure-sign-in", 140: "register-gateway", 141: "deregister-gateway", 142: "forget-gateway",
+		170: "put-oauth-client", 171: "delete-oauth-client", 172: "grant-consent", 173: "use-refresh-token", 180: "decide-login", 181: "redeem-login",
+	}, byFormat[2])
 	require.Equal(t, map[Type]string{
 		1: "batch", 2: "tick", 3: "purge", 4: "put-settings", 10: "create-agent", 11: "update-agent", 12: "set-agent-status",
 		13: "kill-agent", 14: "delete-agent", 20: "add-credential", 21: "remove-credential", 30: "create-principal",

@@ -29,7 +29,7 @@ func TestAnswerSaysWhatTheIDTokenSays(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "ec-1", got.Key.ID())
 	got.Key = nil
-	require.Equal(t, &proofs.IDToken{
+	require.EqualExportedValues(t, &proofs.IDToken{
 		Issuer: issuer, Subject: "248289761001", Email: "Ada@company.example", EmailVerified: true, Audience: []string{loginID, "deputy-cli"},
 		AuthorizedParty: "deputy-cli", Nonce: "n-0S6", JTI: "j", MayAct: &proofs.Party{Subject: "inbox-assistant", Issuer: server},
 		IssuedAt: now, Expires: now + 3_600_000,

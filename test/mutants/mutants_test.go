@@ -44,7 +44,7 @@ func (m *mutant) apply(t *testing.T, root string) string {
 }
 
 func TestEveryMutantStillApplies(t *testing.T) {
-	require.Len(t, table, 13)
+	require.Len(t, table, 14)
 	for _, m := range table {
 		text := m.apply(t, root(t))
 		_, err := parser.ParseFile(token.NewFileSet(), m.file, text, parser.SkipObjectResolution)
