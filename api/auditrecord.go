@@ -106,6 +106,9 @@ func (c *Call) fillOutcome(r *audit.Record, code identity.Code) {
 		if c.route.Path == ConsentsPath {
 			c.fillConsent(r)
 		}
+		if c.route.Path == LoginsPath {
+			c.fillLogin(r)
+		}
 		if r.Kind == audit.KindApproval {
 			c.fillApproval(r)
 		}

@@ -134,6 +134,10 @@ func (c *Call) identifyToken() error {
 	if !ok || !token.ActiveAt(c.now) {
 		return identity.Errorf(identity.CodeUnauthenticated, "the API token is unknown, deleted or expired")
 	}
+	if c.view.APITokenSuspended(token) {
+		return identity.Errorf(identity.CodeUnauthenticated, "the person who created the API token is stopped").
+			WithHint("an admin can create another token, or activate the person")
+	}
 	if token.Imported && c.view.Closed() != "" {
 		return identity.Errorf(identity.CodeUnauthenticated, "the API token comes from the backup, and may have been deleted since").
 			WithHint("use one of this cluster's own until `deputy cluster open`")

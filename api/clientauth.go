@@ -179,7 +179,11 @@ func (c *Call) IdentifyEnder() error {
 		return c.IdentifyHolder()
 	}
 	scheme, _ := Authorization(c.ctx)
-	if c.view.Format() < 2 || !EqualFold(scheme, "ssws") && !EqualFold(scheme, "bearer") {
+	if !EqualFold(scheme, "ssws") && !EqualFold(scheme, "bearer") {
+		return c.identifyEither()
+	}
+	if c.view.Format() < 2 {
+		c.consulted = true // a restarted node may not know the format yet
 		return c.identifyEither()
 	}
 	if err := c.identifyToken(); err != nil {

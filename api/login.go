@@ -3,11 +3,16 @@ package api
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/json"
 
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 )
+
+// LoginsPath receives the user's decision about a login.
+const LoginsPath = "/api/v1/me/logins"
 
 // LoginTokenPath is where the command line redeems the code of a loopback redirect.
 const LoginTokenPath = "/api/v1/logins/token"
@@ -31,4 +36,20 @@ func (a *API) AuthenticateLogin(c *Call, find func(*Call) (*fsm.Login, error)) e
 		return err
 	}
 	return a.mayChange(c)
+}
+
+// fillLogin records the user's decision. It reads the request, because the handler may have run on another node.
+func (c *Call) fillLogin(r *audit.Record) {
+	var d wire.LoginDecision
+	if r.Outcome != audit.Success || json.Unmarshal(c.ctx.PostBody(), &d) != nil {
+		return
+	}
+	flow := "a device code"
+	if d.Challenge != "" {
+		flow = "a loopback redirect"
+	}
+	r.Detail = "the user allowed a login with " + flow
+	if !d.Allow {
+		r.Decision, r.Detail = audit.Denied, "the user cancelled a login with "+flow
+	}
 }

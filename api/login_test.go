@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/fsm"
 	"github.com/deputy-id/deputy/identity"
 )
@@ -139,4 +140,27 @@ func TestDeviceGrantWaitsForTheUpgrade(t *testing.T) {
 	n := newUpgradedGroup(t, 1).nodes[0]
 	require.Empty(t, ok[wire.Metadata](n.send("GET", "/.well-known/oauth-authorization-server", nil), 200).DeviceEndpoint)
 	n.send("POST", wire.DeviceAuthorizationPath, url.Values{"client_id": {wire.LoginClientID}}, anonymous).refusedOAuth(503, "temporarily_unavailable")
+}
+
+func TestLoginRecordHasTheDecision(t *testing.T) {
+	t.Parallel()
+	s := newLoginScene(t)
+	s.decided(true)
+	s.decided(false)
+	for decision, word := range map[audit.Decision]string{audit.Allowed: "allowed", audit.Denied: "cancelled"} {
+		require.Contains(t, s.nodes[1].record(audit.Query{Target: "me/logins", Decision: decision}).Detail, word)
+	}
+}
+
+func TestLoginIsNotRefusedBeforeTheLogIsReplayed(t *testing.T) {
+	t.Parallel()
+	s := newLoginScene(t)
+	poll := url.Values{"client_id": {wire.LoginClientID}, "grant_type": {wire.GrantDevice}, "device_code": {s.decided(true).DeviceCode}}
+	n := s.newcomer(t)
+	s.lead(-1)
+	n.send("POST", TokenPath, poll, anonymous).refusedForNow()
+	n.send("POST", LoginTokenPath, wire.LoginRedemption{Code: "code", Verifier: "verifier"}, anonymous).refusedForNow()
+	n.send("GET", "/api/v1/sign-in/providers", nil, anonymous).refusedForNow()
+	n.send("POST", SignInsPath, `{}`).refusedForNow()
+	n.send("POST", "/oauth2/revoke", url.Values{"token": {"any"}}, bearer(s.browser.Secret)).refusedForNow()
 }

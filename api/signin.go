@@ -52,7 +52,7 @@ func signedIn(v *fsm.View, in *identity.SignIn, now identity.Instant) (caller, b
 	}
 	if in.Token != "" {
 		token, ok := v.APIToken(in.Token)
-		if !ok {
+		if !ok || v.APITokenSuspended(token) {
 			return caller{}, false
 		}
 		return caller{Token: token, SignIn: in, Credential: token.ID, person: v.PersonOf(token.Person)}, true

@@ -229,3 +229,57 @@ func TestDemoSignInNeedsTheFlagAndADirectLocalRequest(t *testing.T) {
 		require.Equal(t, 401, status(demo, "127.0.0.1", name, "localhost.example.com"), name)
 	}
 }
+
+func TestSignInFailuresHideNetworkAddresses(t *testing.T) {
+	p := newStubProvider(t)
+	p.stop()
+	down := ok[wire.SignInProviders](p.g.nodes[1].send("GET", "/api/v1/sign-in/providers", nil, anonymous), 200).Providers[0].Down
+	require.Equal(t, "the request to the provider failed (connect)", down)
+	failed := p.redeem(p.code(nil, nil))
+	failed.refused(identity.CodeProviderUnavailable)
+	require.NotContains(t, string(failed.Body), "127.0.0.1:", "only the name on the button is public")
+}
+
+func (p *stubProvider) adminToken(creator option) option {
+	return token(ok[wire.APIToken](p.n.send("POST", "/api/v1/api-tokens", `{"name":"ci","roles":["admin"]}`, creator), 201).Token)
+}
+
+func TestTokensOfAPersonStopWithThem(t *testing.T) {
+	const person = "/api/v1/principals/user@example.com"
+	for _, replaced := range []bool{false, true} {
+		p := newStubProvider(t)
+		own := p.adminToken(p.signIn(claimSet{"email": "User@example.com"}))
+		all := []option{own, p.adminToken(own), bearer(ok[wire.NewSignIn](p.n.send("POST", SignInsPath, `{}`, own), 201).Secret)}
+		ok[wire.Kill](p.n.send("POST", person+"/revoke", `{}`), 200)
+		for _, who := range all {
+			p.n.send("PATCH", person, `{"status":"active"}`, who).refused(identity.CodeUnauthenticated)
+		}
+		p.n.send("PATCH", person, `{"status":"active"}`)
+		ok[wire.Me](p.me(own), 200)
+
+		if replaced {
+			p.redeem(p.code(claimSet{"sub": "2"}, nil)).refused(identity.CodeAccountWaiting)
+			p.n.send("POST", person+"/link", wire.LinkResolution{Subject: "2", Decision: "new-person"})
+		} else {
+			p.n.send("DELETE", person, nil)
+		}
+		for _, who := range all {
+			p.me(who).refused(identity.CodeUnauthenticated)
+		}
+	}
+}
+
+func TestStopOfAPersonLeavesAnAdminToken(t *testing.T) {
+	const person = "/api/v1/principals/user@example.com"
+	p := newStubProvider(t)
+	own, root := p.adminToken(p.signIn(nil)), "/api/v1/api-tokens/"+ok[wire.Me](p.me(), 200).APITokenID
+	ok[wire.Kill](p.n.send("POST", person+"/revoke", `{}`), 200)
+	p.n.send("DELETE", root, nil).refused(identity.CodeConflict)
+
+	p.n.send("PATCH", person, `{"status":"active"}`)
+	ok[wire.Deleted](p.n.send("DELETE", root, nil, own), 200)
+	ok[wire.Kill](p.n.send("POST", person+"/revoke", `{}`, own), 200)
+	ok[wire.Me](p.me(own), 200)
+	p.adminToken(p.signIn(claimSet{"sub": "2", "email": "other@example.com"}))
+	p.me(own).refused(identity.CodeUnauthenticated)
+}

@@ -104,7 +104,11 @@ func (a *API) verifyAccount(c *Call, r *wire.SignInRequest) (account *identity.A
 	defer a.Quotas.redeeming.Leave(who)
 	account, err := a.redeemCode(c, issuer, r)
 	if err != nil {
-		return nil, signInFailure(issuer, err)
+		refusal := signInFailure(issuer, err)
+		if identity.CodeOf(refusal) == identity.CodeProviderUnavailable {
+			a.Logger.Warn("a sign-in failed at the identity provider", "request", string(c.id), "issuer", issuer.ID, "error", err)
+		}
+		return nil, refusal
 	}
 	return account, nil
 }
@@ -163,7 +167,7 @@ func signInFailure(issuer *identity.TrustedIssuer, err error) error {
 	if refusal, ok := errors.AsType[*identity.Error](badIDToken(err)); ok {
 		return unauthenticated(refusal)
 	}
-	unavailable := identity.Errorf(identity.CodeProviderUnavailable, "signing in with %s failed: %v", issuer.SignIn.Name, err)
+	unavailable := identity.Errorf(identity.CodeProviderUnavailable, "signing in with %s failed: %s", issuer.SignIn.Name, ProviderFault(err))
 	switch failure, ok := errors.AsType[*outbound.Error](err); {
 	case !ok || failure.OAuth == "":
 		return unavailable.WithHint("try again, or sign in with an API token")
@@ -172,4 +176,12 @@ func signInFailure(issuer *identity.TrustedIssuer, err error) error {
 	default:
 		return unavailable.WithHint("the provider reports %s; an admin can correct the client id and secret: deputy trusted-issuer update %s", failure.OAuth, issuer.ID)
 	}
+}
+
+// ProviderFault describes a failure to anonymous callers. It omits the text of network errors, which names internal addresses.
+func ProviderFault(err error) string {
+	if failure, ok := errors.AsType[*outbound.Error](err); ok {
+		return fmt.Sprintf("the request to the provider failed (%s)", failure.Kind)
+	}
+	return err.Error()
 }

@@ -17,6 +17,7 @@ const stubClientSecret = "s3cret: +/"
 // stubProvider is an OpenID provider that a cluster of two nodes trusts. People sign in at the follower.
 type stubProvider struct {
 	*lent
+	stop            func()
 	url, id         string
 	codes, userinfo sync.Map // by code
 }
@@ -31,7 +32,7 @@ func newStubProvider(t *testing.T) *stubProvider {
 		_, _ = w.Write(EncodeJSON(body))
 	}))
 	t.Cleanup(server.Close)
-	p.url = server.URL
+	p.url, p.stop = server.URL, server.Close
 	p.id = ok[wire.TrustedIssuer](p.n.send("POST", "/api/v1/trusted-issuers", wire.TrustedIssuerRequest{
 		Issuer: p.url, ClientIDs: []string{"deputy", "other"}, EmailDomains: []string{"example.com"},
 		SignIn: &wire.SignInSettings{ClientID: "deputy", ClientSecret: stubClientSecret, Roles: []wire.GroupRoles{

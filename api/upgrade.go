@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"reflect"
 
 	"github.com/deputy-id/deputy/fsm"
@@ -22,10 +23,11 @@ func (a *API) supported(c *Call) error {
 	return nil
 }
 
-// RequireRouteFormat enforces Route.Since for a route that is not a write.
+// RequireRouteFormat enforces Route.Since for a route that is not a write. A node without a lease does not report an
+// upgrade, because a restarted node has format 1 until it replays its log.
 func (c *Call) RequireRouteFormat() error {
 	if have := c.view.Format(); have < c.route.Since {
-		return fsm.UpgradeUnderWay(have, c.route.Since)
+		return cmp.Or[error](c.api.RequireLease(c), fsm.UpgradeUnderWay(have, c.route.Since))
 	}
 	return nil
 }

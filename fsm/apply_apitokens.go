@@ -76,7 +76,7 @@ func (s *state) keepsAdmin(ended []*identity.APIToken) *identity.Error {
 		return nil
 	}
 	left := count(s.rows(), tableAPITokens, func(o *identity.APIToken) bool {
-		return o.Has(identity.RoleAdmin) && o.ActiveAt(s.time) && (!forever || o.Expires.IsZero()) && !slices.Contains(ended, o)
+		return s.canReplaceAdmin(o) && (!forever || o.Expires.IsZero()) && !slices.Contains(ended, o)
 	})
 	switch {
 	case left > 0:
@@ -124,7 +124,7 @@ func (s *state) dropAPIToken(t *identity.APIToken) {
 // cannot replace one that does not.
 func (s *state) isLastAdmin(t *identity.APIToken) bool {
 	return t.Has(identity.RoleAdmin) && count(s.rows(), tableAPITokens, func(o *identity.APIToken) bool {
-		return o.ID != t.ID && o.Has(identity.RoleAdmin) && o.ActiveAt(s.time) && (s.format < 2 || o.Expires.IsZero() || !t.Expires.IsZero())
+		return o.ID != t.ID && s.canReplaceAdmin(o) && (s.format < 2 || o.Expires.IsZero() || !t.Expires.IsZero())
 	}) == 0
 }
 

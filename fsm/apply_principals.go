@@ -119,6 +119,7 @@ func (s *state) deletePrincipal(b DeletePrincipal) (*PrincipalChange, *identity.
 	if err := unchangedSince(b.IfRevision, rows[0].Revision, "principal", rows[0].ID); err != nil {
 		return nil, err
 	}
+	s.endTokensOf(b.ID)
 	done := &PrincipalChange{Principal: &rows[0].Principal}
 	for _, row := range rows {
 		done.Handles = append(done.Handles, s.removePrincipal(row, b.Reason)...)

@@ -187,6 +187,9 @@ func (s *state) resolveLink(b ResolveLink) (*PrincipalChange, *identity.Error) {
 func (s *state) reassignAddress(person []*principalRow, l identity.Link, to identity.Account) *PrincipalChange {
 	key, done := identity.PersonKey(to.Address), new(PrincipalChange)
 	s.endSignIns(EndSignIns{Principal: key})
+	if len(l.Addresses) == 1 {
+		s.endTokensOf(key)
+	}
 	var kept []*principalRow
 	for _, row := range person {
 		if identity.PersonKey(row.ID) == key {

@@ -78,7 +78,7 @@ func (a *handlers) signInProviders(c *api.Call) error {
 				AuthorizationEndpoint: at.Authorization, IssRequired: at.IssRequired,
 			}
 			if err != nil {
-				answer.Providers[i].Down = err.Error()
+				answer.Providers[i].Down = api.ProviderFault(err)
 			}
 		})
 	}

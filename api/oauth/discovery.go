@@ -59,6 +59,10 @@ func (a *handlers) metadata(c *api.Call) error {
 	c.HTTP().Response.SetStatusCode(fasthttp.StatusOK)
 	c.HTTP().Response.Header.SetContentType(api.ContentTypeJSON)
 	c.HTTP().Response.Header.Set(fasthttp.HeaderCacheControl, "public, max-age=300")
+	if a.RequireLease(c) != nil { // grants may be missing until the node has replayed its log
+		c.HTTP().Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
+		c.HTTP().Response.Header.Set(wire.HeaderFresh, "false")
+	}
 	metadata := wire.Metadata{
 		Issuer:                issuer,
 		AuthorizationEndpoint: base + authorizePath,

@@ -23,7 +23,7 @@ func (a *handlers) loginRoutes() []api.Route {
 			Summary: "Start a login of the command line with a user code (RFC 8628)", Handler: a.authorizeDevice,
 		},
 		{
-			Method: "POST", Path: "/api/v1/me/logins", Name: "decideLogin", Kind: api.KindWrite, Since: 2, Query: api.WriteQuery,
+			Method: "POST", Path: api.LoginsPath, Name: "decideLogin", Kind: api.KindWrite, Since: 2, Query: api.WriteQuery,
 			Request: wire.LoginDecision{}, Response: wire.Login{}, Status: 200,
 			Summary: "Allow or deny a login of the command line, with a sign-in", Handler: a.decideLogin,
 		},

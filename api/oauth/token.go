@@ -26,7 +26,7 @@ func (a *handlers) token(c *api.Call) error {
 		return a.tokenForDevice(c)
 	}
 	c.Audit.Kind = audit.KindMint
-	if grant := api.TextOf(c.Form().Value(api.FormGrantType)); grant == api.GrantCode || grant == api.GrantRefresh {
+	if grant := api.TextOf(c.Form().Value(api.FormGrantType)); grant == api.GrantCode || grant == api.GrantRefresh || grant == wire.GrantDevice {
 		if c.View().Format() >= 2 {
 			return a.tokenFromChain(c)
 		}

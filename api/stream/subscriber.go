@@ -7,6 +7,7 @@ import (
 
 // subscriber is what a caller's right to a long answer rests on after the request is over.
 type subscriber struct {
+	personal   bool   // a person created the API token
 	kind       string // token or application
 	name       string
 	credential identity.Handle
@@ -21,6 +22,7 @@ func subscriberOf(c *api.Call) subscriber {
 	switch {
 	case c.Caller().Token != nil:
 		s.kind, s.expires = "token", c.Caller().Token.Expires
+		s.personal = c.Caller().Token.Person != ""
 		if in := c.Caller().SignIn; in != nil {
 			s.signIn, s.roles = in.ID, c.Caller().Token.Roles
 		}
@@ -38,6 +40,12 @@ func subscriberOf(c *api.Call) subscriber {
 // mayFollow reports whether the caller would still be let in: what proves them is neither revoked, as it is when it or its
 // owner is deleted, nor expired.
 func (a *handlers) mayFollow(s subscriber) bool {
+	if s.personal {
+		view := a.FSM.View()
+		if token, ok := view.APIToken(string(s.credential)); ok && view.APITokenSuspended(token) {
+			return false
+		}
+	}
 	return !a.Revocations.Revoked(s.credential) && (s.expires.IsZero() || a.Now() < s.expires) &&
 		(s.signIn == "" || a.SignInHolds(s.signIn, s.roles))
 }
