@@ -391,3 +391,21 @@ func TestConsentWaitsForTheUpgrade(t *testing.T) {
 	f.check().refused(identity.CodeUpgradeUnderWay)
 	require.NotContains(t, ok[wire.Metadata](f.send("GET", "/.well-known/openid-configuration", nil), 200).GrantTypesSupported, GrantCode)
 }
+
+func TestConsentLiftsOnlyTheUsersOwnWithdrawal(t *testing.T) {
+	f := newConsentFlow(t)
+	f.connect()
+	ok[wire.Deleted](f.send("DELETE", myDelegationsPath+"/"+f.delegation(), nil, f.browser), 200)
+	f.connect()
+
+	ok[wire.Deleted](f.send("DELETE", "/api/v1/delegations/"+f.delegation(), nil), 200)
+	f.decide(f.decision()).refused(identity.CodeConsentWithdrawn)
+	f.signInAs("renamed@example.com")
+	ok[wire.Kill](f.send("POST", "/api/v1/me/agents/editor/revoke", nil, f.browser), 200)
+	f.decide(f.decision()).refused(identity.CodeConsentWithdrawn)
+	f.send("POST", myDelegationsPath, wire.ConsentRequest{AgentID: "editor", Scopes: "gmail.read", Duration: 600}, f.browser).refused(identity.CodeConsentWithdrawn)
+	require.True(t, ok[[]wire.MyAgent](f.send("GET", "/api/v1/me/agents", nil, f.browser), 200)[0].Blocked)
+
+	ok[wire.Change](f.send("POST", "/api/v1/agents/editor/principals/renamed@example.com/activate", nil), 200)
+	require.True(t, f.works(f.connect()))
+}

@@ -136,3 +136,25 @@ func TestGatewayRightsNeedFormat2(t *testing.T) {
 	n.send("POST", "/api/v1/applications", `{"name":"a","audience":"urn:a","addresses":["urn:b"]}`).refused(identity.CodeUpgradeUnderWay)
 	n.send("POST", wire.CallDecisionsPath, `{}`).refused(identity.CodeUpgradeUnderWay)
 }
+
+func TestGatewayCallsGetNoRefusalFromALaggingNode(t *testing.T) {
+	p := newGuardedPayments(t)
+	leader, follower := p.nodes[0], p.n
+	lagging := func(user string, change func()) {
+		p.holdBack(1)
+		p.n = leader
+		change()
+		call := p.request("pay", `{"amount":1}`)
+		call.Token = p.actFor(user).AccessToken
+		p.n = follower
+		p.n.send("POST", wire.CallDecisionsPath, call, p.gateway).refused(identity.CodeNotFresh)
+		p.release(1)
+		require.True(t, p.decide(call).Allowed)
+	}
+	lagging("user@example.com", func() {})  // a new agent
+	lagging("other@example.com", func() {}) // a new user
+	require.Equal(t, 200, leader.send("POST", "/api/v1/agents/assistant/lifecycle/suspend", nil).Status)
+	lagging("user@example.com", func() {
+		require.Equal(t, 200, leader.send("POST", "/api/v1/agents/assistant/lifecycle/activate", nil).Status)
+	})
+}

@@ -36,7 +36,7 @@ func (s *state) requestApproval(b RequestApproval) (*identity.Approval, *identit
 	if _, ok := find(s.approvals.work, a.ID); ok {
 		return nil, alreadyExists("approval", a.ID)
 	}
-	switch ofUser, ofAgent := countPending(s.approvalsByBinding.work, &a, "", s.time); {
+	switch ofUser, ofAgent := countPending(s.approvalsByBinding.work, a.Agent, s.addressesOf(a.Principal), "", s.time); {
 	case s.format < 2 && ofAgent >= identity.MaxPendingApprovals:
 		return nil, limitReached("pending approvals of one agent", identity.MaxPendingApprovals)
 	case ofUser >= identity.MaxPendingApprovals:

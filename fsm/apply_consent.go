@@ -12,7 +12,7 @@ func ConsentOrigin(application string) string { return "consent:" + application 
 
 func (s *state) grantConsent(b GrantConsent) *identity.Error {
 	c := b.Chain
-	if chainOfForm(s.rows(), c.Principal, c.Form) != nil {
+	if chainOfForm(s.rows(), s.addressesOf(c.Principal), c.Form) != nil {
 		return nil
 	}
 	if err := s.mayConsent(b); err != nil {

@@ -62,6 +62,10 @@ func (s *state) mayLend(people []*principalRow, agent *agentRow, regrant bool) *
 			return err
 		}
 	}
+	if p := people[0]; regrant && s.bars.len() > 0 && s.byUser(p) && imposed(s.bars.work, people, agent.Name) {
+		return identity.Errorf(identity.CodeConsentWithdrawn, "the consent of %s to agent %s was withdrawn, and the user cannot restore it alone", p.ID, agent.Name).
+			WithHint(hintActivatePair, agent.Name, p.ID)
+	}
 	if p := people[0]; s.pairIsFull(p, agent) {
 		return identity.Errorf(identity.CodeLimitReached, "%s has %d active delegations to agent %s, which is the most allowed", p.ID, MaxPairDelegations, agent.Name).
 			WithHint("withdraw some, or lend all scopes in one")
@@ -85,7 +89,7 @@ func principalStopped(p *principalRow) *identity.Error {
 
 func consentWithdrawn(code identity.Code, principal, agent string) *identity.Error {
 	return identity.Errorf(code, "%s withdrew their consent to agent %s", principal, agent).
-		WithHint("the user may grant it again with `deputy consent grant`, and an admin with `deputy delegation create`")
+		WithHint("a user may undo their own withdrawal with `deputy consent grant`, and an admin any with `deputy delegation create`")
 }
 
 // pairIsFull reports whether a principal has lent to an agent as often as is allowed, in delegations that are active.
@@ -158,6 +162,7 @@ func (s *state) withdraw(r *record, p *principalRow) *record {
 	ended := *r
 	ended.inactive, ended.withdrawn, ended.revision = true, s.time, s.index
 	s.delegations.replace(&ended)
-	s.bars.set(bar{principal: s.barredAs(p), agent: r.agent.Value(), made: s.generation, barred: true})
+	liftable := s.byUser(p) && !imposed(s.bars.work, s.people(p.ID), r.agent.Value())
+	s.bars.set(bar{principal: s.barredAs(p), agent: r.agent.Value(), made: s.generation, barred: true, liftable: liftable})
 	return &ended
 }

@@ -216,7 +216,7 @@ func (s *state) take(i *imported) (tokens []string) {
 		s.takeDelegation(r)
 	}
 	for _, w := range i.bars {
-		s.takeBar(bar{w.Principal, w.Agent, w.Made, w.Barred})
+		s.takeBar(bar{w.Principal, w.Agent, w.Made, w.Barred, w.Liftable})
 	}
 	for _, r := range i.revocations {
 		s.takeRevocation(r)

@@ -15,6 +15,7 @@ type bar struct {
 	agent     string
 	made      uint64 // the generation counter when it was set
 	barred    bool
+	liftable  bool // by the user's own consent; never in the first format
 }
 
 // everyAgent is the agent of a bar that remembers the last kill of a principal, also when they were deleted.
@@ -39,6 +40,40 @@ func barred(bars *btree.BTreeG[bar], p *principalRow, agent string) bool {
 		return b.barred
 	}
 	return p.killed > 0
+}
+
+// imposed reports whether the person has a withdrawal that their own consent does not lift. A later kill does not hide it.
+func imposed(bars *btree.BTreeG[bar], person []*principalRow, agent string) bool {
+	for _, p := range person {
+		for _, id := range [...]string{p.ID, identity.PersonKey(p.ID)} {
+			if b, _ := bars.Get(bar{principal: id, agent: agent}); b.barred && !b.liftable && (b.made >= p.born || p.recalls) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// WithdrawalImposed reports whether the person needs an admin before they can consent to the agent again.
+func (v *View) WithdrawalImposed(agent, principal string) bool {
+	return imposed(treesOf(v).bars, peopleIn(v.principalsByID, principal), agent)
+}
+
+// makeLiftable lets the person's next consent lift their withdrawals.
+func (s *state) makeLiftable(person []*principalRow, agent string) {
+	for _, p := range person {
+		for _, id := range [...]string{p.ID, identity.PersonKey(p.ID)} {
+			if b, _ := s.bars.get(bar{principal: id, agent: agent}); b.barred {
+				b.liftable = true
+				s.bars.set(b)
+			}
+		}
+	}
+}
+
+// byUser reports whether this person has sent the command as a user. The first format treats all senders alike.
+func (s *state) byUser(p *principalRow) bool {
+	return s.format > FirstFormat && s.personOf(s.by) == s.personOf(p.ID)
 }
 
 // barredAs is the name under which a withdrawal is remembered. The first format knows no key.

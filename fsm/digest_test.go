@@ -92,7 +92,7 @@ func TestRowHashesAreTheSameInEveryVersion(t *testing.T) {
 			require.NoError(t, err)
 			return hashDelegation(r)
 		}),
-		"c934e69b204992c5": hashesOf(t, func(w *wireBar) uint64 { return hashBar(bar{w.Principal, w.Agent, w.Made, w.Barred}) }),
+		"c934e69b204992c5": hashesOf(t, func(w *wireBar) uint64 { return hashBar(bar{w.Principal, w.Agent, w.Made, w.Barred, w.Liftable}) }),
 		"d274d370d8e8a5f8": hashesOf(t, hashRevocation),
 		"54b2f1c1ac25baa5": hashesOf(t, reflected[identity.Application]),
 		"ae738c0b3b1624fb": hashesOf(t, reflected[identity.Policy]),

@@ -15,6 +15,8 @@ const (
 	repeatWindow = 15 * time.Minute
 	// maxSimilar bounds SimilarPrincipals, and maxTagged the rows that it visits for one spelling.
 	maxSimilar, maxTagged = 20, 100
+
+	hintActivatePair = "an admin may allow it again: deputy agent activate %s --principal %s"
 )
 
 // StopPair withdraws all delegations from a person to an agent. Value: *Revoked.
@@ -26,7 +28,7 @@ type StopPair struct {
 	ByUser    bool   `codec:"u,omitempty"`
 }
 
-// ActivatePair lifts the block of a StopPair. Consent stays withdrawn. Value: nil.
+// ActivatePair lifts the block of a StopPair. Consent stays withdrawn, but the user may give it again. Value: nil.
 type ActivatePair struct {
 	Agent     string `codec:"a"`
 	Principal string `codec:"p"`
@@ -59,6 +61,7 @@ func (s *state) stopPair(b StopPair) (*Revoked, *identity.Error) {
 	if err != nil {
 		return nil, err
 	}
+	wasImposed := imposed(s.bars.work, people, agent.Name)
 	var handles []identity.Handle
 	for _, p := range people {
 		for _, r := range s.pairOf(p, agent).stoppable(agent, p, s.lenders) {
@@ -69,6 +72,9 @@ func (s *state) stopPair(b StopPair) (*Revoked, *identity.Error) {
 			s.withdrawConsent(p.ID, agent.Name+identity.BlockSuffix)
 		}
 	}
+	if !wasImposed {
+		s.makeLiftable(people, agent.Name)
+	}
 	if len(handles) == 0 {
 		handles = s.repeatedHandles(b)
 	}
@@ -78,7 +84,7 @@ func (s *state) stopPair(b StopPair) (*Revoked, *identity.Error) {
 
 func (s *state) repeatedHandles(b StopPair) []identity.Handle {
 	for r := range stopsOfKind(s.rows(), describeStop(b).Kind, s.index) {
-		if r.Agent == b.Agent && identity.SamePerson(r.Principal, b.Principal) && s.time.Sub(r.At) < repeatWindow {
+		if r.Agent == b.Agent && s.personOf(r.Principal) == s.personOf(b.Principal) && s.time.Sub(r.At) < repeatWindow {
 			return r.Handles
 		}
 	}
@@ -104,6 +110,7 @@ func (s *state) activatePair(b ActivatePair) *identity.Error {
 	for _, p := range people {
 		s.bars.delete(blockOf(p.ID, b.Agent))
 	}
+	s.makeLiftable(people, b.Agent)
 	return err
 }
 
@@ -115,7 +122,7 @@ func (s *state) checkBlock(p *principalRow, agent string) *identity.Error {
 		return nil
 	}
 	return identity.Errorf(identity.CodeConsentWithdrawn, "an operator has stopped agent %s for %s", agent, p.ID).
-		WithHint("an admin may allow it again: deputy agent activate %s --principal %s", agent, p.ID)
+		WithHint(hintActivatePair, agent, p.ID)
 }
 
 // PairBlocked reports whether an operator has stopped the agent for this person.

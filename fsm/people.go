@@ -48,8 +48,12 @@ func personIn(principals face[*principalRow], id string) string {
 }
 
 // addressesOf returns one spelling of each address of a person.
-func (v *View) addressesOf(id string) []string {
-	if l := linkOf(spellingsIn(v.principalsByID, id)); l != nil && len(l.Addresses) > 1 {
+func (v *View) addressesOf(id string) []string { return addressesIn(v.principalsByID, id) }
+
+func (s *state) addressesOf(id string) []string { return addressesIn(s.principals.byName.face(), id) }
+
+func addressesIn(principals face[*principalRow], id string) []string {
+	if l := linkOf(spellingsIn(principals, id)); l != nil && len(l.Addresses) > 1 {
 		return l.Addresses
 	}
 	return []string{id}

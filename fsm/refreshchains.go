@@ -59,7 +59,7 @@ func (v *View) IsRefreshChain(id string) bool {
 
 // ChainOfForm returns the chain that a consent form has started, or nil.
 func (v *View) ChainOfForm(principal string, form []byte) *identity.RefreshChain {
-	return chainOfForm(v.small, principal, form)
+	return chainOfForm(v.small, v.addressesOf(principal), form)
 }
 
 // CheckChain returns what a chain's sessions rest on, or why it has ended.
@@ -82,21 +82,23 @@ func (s *state) checkChain(c *identity.RefreshChain) *identity.Error {
 	return c.Check(&agent.Agent, &p.Principal, r.delegation(p), s.time)
 }
 
-func chainsOf(rows *memdb.Txn, principal string) (chains []*identity.RefreshChain) {
-	from, err := rows.LowerBound(tableChains, indexUser, identity.PersonKey(principal)+" ")
-	must(err)
-	for row := from.Next(); row != nil; row = from.Next() {
-		c := row.(*identity.RefreshChain)
-		if !identity.SamePerson(c.Principal, principal) {
-			break
+func chainsOf(rows *memdb.Txn, addresses ...string) (chains []*identity.RefreshChain) {
+	for _, address := range addresses {
+		from, err := rows.LowerBound(tableChains, indexUser, identity.PersonKey(address)+" ")
+		must(err)
+		for row := from.Next(); row != nil; row = from.Next() {
+			c := row.(*identity.RefreshChain)
+			if !identity.SamePerson(c.Principal, address) {
+				break
+			}
+			chains = append(chains, c)
 		}
-		chains = append(chains, c)
 	}
 	return chains
 }
 
-func chainOfForm(rows *memdb.Txn, principal string, form []byte) *identity.RefreshChain {
-	for _, c := range chainsOf(rows, principal) {
+func chainOfForm(rows *memdb.Txn, addresses []string, form []byte) *identity.RefreshChain {
+	for _, c := range chainsOf(rows, addresses...) {
 		if bytes.Equal(c.Form, form) {
 			return c
 		}
@@ -148,10 +150,16 @@ func (s *state) dropChain(c *identity.RefreshChain) {
 	s.chains--
 }
 
+func (s *state) forgetChains() {
+	for _, c := range list[identity.RefreshChain](s.rows(), tableChains, "", maxRows) {
+		s.dropChain(c)
+	}
+}
+
 // displacedBy returns the user's chain that must make way for a new one, or nil. It prefers an ended chain, then an unused
 // code, then the chain that has been idle longest.
 func (s *state) displacedBy(c *identity.RefreshChain) *identity.RefreshChain {
-	all := chainsOf(s.rows(), c.Principal)
+	all := chainsOf(s.rows(), s.addressesOf(c.Principal)...)
 	candidates := slices.DeleteFunc(slices.Clone(all), func(other *identity.RefreshChain) bool {
 		return other.Agent != c.Agent || other.Application != c.Application
 	})

@@ -80,3 +80,42 @@ func TestChainsAreInSnapshotsButNotInBackups(t *testing.T) {
 		require.Empty(t, other.fsm.View().OAuthClients("", 1))
 	}
 }
+
+func TestWithdrawalKeepsItsAuthorInSnapshotsAndBackups(t *testing.T) {
+	for by, want := range map[string]bool{"Owner@example.com": false, "tok_operator": true} {
+		m := withEditor(t)
+		require.Nil(t, m.propose(m.consentCommand(0, "mail")).Err)
+		require.Nil(t, m.propose(Command{Time: m.now, By: by, Body: WithdrawDelegation{ID: delegationID(90_000)}}).Err)
+		file, _ := backupOf(t, m)
+		imported := fresh(t)
+		require.NoError(t, imported.restore(file))
+		for _, other := range []*machine{m, m.restored(), imported} {
+			require.Equal(t, want, other.fsm.View().WithdrawalImposed("editor", "owner@example.com"))
+		}
+	}
+}
+
+func TestChainsStopsAndApprovalsFollowLinkedAddresses(t *testing.T) {
+	const before, renamed = "owner@example.com", "renamed@example.com"
+	m := withEditor(t)
+	require.Nil(t, m.propose(m.consentCommand(0, "mail")).Err)
+	approval := testApproval(90_000, "editor", "b")
+	approval.Principal, approval.Expires = before, m.now.Add(time.Hour)
+	require.Nil(t, m.do(RequestApproval{Approval: approval}).Err)
+	require.Nil(t, m.do(demoLink("1", before)).Err)
+	require.Nil(t, m.do(demoLink("1", renamed)).Err)
+
+	require.NotNil(t, m.fsm.View().ChainOfForm(renamed, secret(0)))
+	pending, _ := m.fsm.View().PendingApprovals(&identity.Approval{Agent: "editor", Principal: renamed}, "", m.now)
+	require.Equal(t, 1, pending)
+	for _, address := range []string{before, renamed} {
+		require.Len(t, must1[*Revoked](m, StopPair{Agent: "editor", Principal: address}).Handles, 1)
+	}
+}
+
+func TestChainsEndWithARecovery(t *testing.T) {
+	m := withEditor(t)
+	require.Nil(t, m.propose(m.consentCommand(0, "mail")).Err)
+	require.Nil(t, m.do(Recover{Node: m.fsm.View().AllMembers()[0].ID}).Err)
+	m.refused(identity.CodeDelegationMissing, UseRefreshToken{Chain: chainID(0)})
+}

@@ -147,7 +147,7 @@ func (l *loader) record(r *frameReader, number section) error {
 		})
 	case sectionBars:
 		return each(r, func(w *wireBar) error {
-			s.bars.load(bar{w.Principal, w.Agent, w.Made, w.Barred})
+			s.bars.load(bar{w.Principal, w.Agent, w.Made, w.Barred, w.Liftable})
 			return nil
 		})
 	case sectionAPITokens:

@@ -57,7 +57,7 @@ func hashRevocation(r *identity.Revocation) uint64 {
 }
 
 func hashBar(b bar) uint64 {
-	return hashFields(hashText(b.principal), hashText(b.agent), b.made, hashBool(b.barred))
+	return hashFields(hashText(b.principal), hashText(b.agent), b.made, hashBool(b.barred), hashBool(b.liftable))
 }
 
 func hashPrincipal(n named[*principalRow]) uint64 {

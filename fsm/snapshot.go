@@ -106,6 +106,7 @@ type wireBar struct {
 	Agent     string `codec:"a"`
 	Made      uint64 `codec:"m"`
 	Barred    bool   `codec:"b,omitempty"`
+	Liftable  bool   `codec:"l,omitempty"` // since format 2
 }
 
 // snapshot is the state at one index: a View, and the receipts that no reader needs.
@@ -193,7 +194,7 @@ func (v *View) writeModel(w *frameWriter) {
 	writeTree(w, sectionApplications, treesOf(v).applications, func(n named[*identity.Application]) any { return n.value })
 	writeDelegations(w, treesOf(v).delegations)
 	writeTree(w, sectionBars, treesOf(v).bars, func(b bar) any {
-		return &wireBar{b.principal, b.agent, b.made, b.barred}
+		return &wireBar{b.principal, b.agent, b.made, b.barred, b.liftable}
 	})
 	w.section(sectionRevocations)
 	treesOf(v).revocations.scan(func(r *identity.Revocation) bool {

@@ -48,14 +48,14 @@ func (v *View) ApprovalFor(agent, binding string, now identity.Instant) (*identi
 
 // PendingApprovals counts the undecided approvals that a caller has asked for first: of the wanted one's agent and user, and of its agent.
 func (v *View) PendingApprovals(wanted *identity.Approval, by string, now identity.Instant) (ofUser, ofAgent int) {
-	return countPending(treesOf(v).approvalsByBinding, wanted, by, now)
+	return countPending(treesOf(v).approvalsByBinding, wanted.Agent, v.addressesOf(wanted.Principal), by, now)
 }
 
 // countPending counts those of all callers if by is empty.
-func countPending(t *btree.BTreeG[named[*identity.Approval]], wanted *identity.Approval, by string, now identity.Instant) (ofUser, ofAgent int) {
-	ascendApprovals(t, wanted.Agent+"\x00", func(a *identity.Approval) bool {
+func countPending(t *btree.BTreeG[named[*identity.Approval]], agent string, addresses []string, by string, now identity.Instant) (ofUser, ofAgent int) {
+	ascendApprovals(t, agent+"\x00", func(a *identity.Approval) bool {
 		if a.Status == identity.ApprovalPending && a.Open(now) && (by == "" || slices.Index(a.AskedBy, by) == 0) {
-			if ofAgent++; identity.SamePerson(a.Principal, wanted.Principal) {
+			if ofAgent++; slices.ContainsFunc(addresses, func(address string) bool { return identity.SamePerson(a.Principal, address) }) {
 				ofUser++
 			}
 		}

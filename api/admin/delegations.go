@@ -192,7 +192,7 @@ func (a *handlers) myDelegations(c *api.Call) error {
 	return a.answerDelegations(c, "", c.Caller().User.Principal)
 }
 
-// grantMine creates a user's own delegation. After a withdrawal, only the user or an admin may restore consent.
+// grantMine creates a user's own delegation. It lifts the user's own withdrawal, but not an operator's.
 func (a *handlers) grantMine(c *api.Call) error {
 	var request wire.ConsentRequest
 	if err := c.Body(&request); err != nil {

@@ -66,7 +66,8 @@ func listMyAgents(c *api.Call) error {
 		agent, _ := view.Agent(name) // a view lists no delegation of a deleted agent
 		return wire.MyAgent{
 			ID: name, Description: agent.Description, OwnerGroup: agent.OwnerGroup, Status: agent.Status, Delegations: api.NonNil(byAgent[name]),
-			Withdrawn: len(byAgent[name]) == 0 && view.ConsentBarred(name, user), Blocked: view.PairBlocked(name, user),
+			Withdrawn: len(byAgent[name]) == 0 && view.ConsentBarred(name, user),
+			Blocked:   view.PairBlocked(name, user) || len(byAgent[name]) == 0 && view.WithdrawalImposed(name, user),
 			Truncated: len(all) == maxMyDelegations,
 		}
 	}

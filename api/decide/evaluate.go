@@ -118,6 +118,9 @@ func (a *handlers) decideAccess(c *api.Call, e *evaluation, application *identit
 		if err := mayAskFor(c, e, session.Actor().Agent); err != nil {
 			return nil, err
 		}
+		if isBehind(c, session) {
+			return nil, identity.Errorf(identity.CodeNotFresh, "this node is behind the one that minted the token").WithHint("repeat the request, at any node")
+		}
 		return a.decideTool(c, e, application, session, out)
 	}
 	if err := mayAskFor(c, e, e.subject.ID); err != nil {
@@ -139,6 +142,19 @@ func (a *handlers) decideAccess(c *api.Call, e *evaluation, application *identit
 		return refusal, err
 	}
 	return a.decideTool(c, e, application, grant.Session(), out)
+}
+
+// isBehind reports whether this node has yet to apply the creation or activation of a valid token's agent or user.
+// Their deletion or stop would have revoked the token.
+func isBehind(c *api.Call, session *identity.Session) bool {
+	if agent, ok := c.View().Agent(session.Actor().Agent); !ok || agent.Status != identity.StatusActive {
+		return true
+	}
+	if session.Principal == "" {
+		return false
+	}
+	user, ok := c.View().Principal(session.Principal)
+	return !ok || user.Status != identity.StatusActive
 }
 
 // mayAskFor checks that a runtime asks about the agents that it runs. A gateway is limited by application instead.
