@@ -77,7 +77,7 @@ quick: ## the fast tests, without the race detector and clusters; under 30 s on 
 	@$(GO) test -short -vet=off -p $(TEST_PACKAGES) -parallel 8 -skip '($(subst $() ,|,$(SLOW_TESTS) $(SERIAL_TESTS)))' $(QUICK)
 
 # `make lint` runs vet. Single-goroutine tests run fewer cases under the race detector, so the later lines run them in full.
-test: ## all tests with the race detector; three to five minutes on two cores once compiled
+test: ## all tests with the race detector; about ten minutes on two cores once compiled
 	GORACE="atexit_sleep_ms=100 $(GORACE)" $(GO) test -race -vet=off -p $(TEST_PACKAGES) $(LONGEST) $(PACKAGES)
 	$(GO) test -vet=off ./gateway/http1/ ./audit/ ./fsm/ ./policy/... ./revocation/ ./sessions/
 	$(GO) test -vet=off -run 'Allocat|HundredThousandHandles|NobodySpeaks|FreshForHours|DenyFlood' ./api/ ./client/ ./cluster/ ./proofs/

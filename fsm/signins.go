@@ -98,17 +98,6 @@ func (s *state) signIn(id string) (*identity.SignIn, bool) {
 	return in, ok && s.time < in.Expires
 }
 
-// personBehind returns the key of the person behind a sign-in or an API token, or "".
-func (s *state) personBehind(id string) string {
-	if in, ok := first[identity.SignIn](s.rows(), tableSignIns, indexID, id); ok {
-		return s.personOf(in.Principal)
-	}
-	if t, ok := first[identity.APIToken](s.rows(), tableAPITokens, indexID, id); ok {
-		return s.personOf(t.Person)
-	}
-	return ""
-}
-
 // SignInEnded refuses a sign-in that is not valid.
 func SignInEnded() *identity.Error {
 	return identity.Errorf(identity.CodeUnauthenticated, "the sign-in is unknown, ended or expired").
