@@ -12,6 +12,9 @@ import (
 type List struct {
 	Limit int    // items in one answer; 0 leaves it to the node
 	After string // cursor: Page.Next of the page before
+	// Search and Sort apply to agents, principals and applications.
+	Search string // words, or terms such as status:active; all must match
+	Sort   string // a column; a leading "-" reverses the order
 }
 
 // Page is one part of a list.
@@ -27,6 +30,12 @@ func (l List) query() url.Values {
 	}
 	if l.After != "" {
 		q.Set("after", l.After)
+	}
+	if l.Search != "" {
+		q.Set("q", l.Search)
+	}
+	if l.Sort != "" {
+		q.Set("sort", l.Sort)
 	}
 	return q
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/deputy-id/deputy/api/trail"
 	"github.com/deputy-id/deputy/audit"
 	"github.com/deputy-id/deputy/cluster"
+	"github.com/deputy-id/deputy/console"
 	"github.com/deputy-id/deputy/internal/machine"
 	"github.com/deputy-id/deputy/internal/ops"
 	"github.com/deputy-id/deputy/internal/tlsfiles"
@@ -203,7 +204,7 @@ func (s *Server) openNode(o Options) error {
 }
 
 func (s *Server) openAPI(o Options) (err error) {
-	pages := web.New(web.Options{NodeID: s.config.NodeID, Clock: s.clock, Logger: s.logger}, login.Section())
+	pages := web.New(web.Options{NodeID: s.config.NodeID, Clock: s.clock, Logger: s.logger}, console.Section(), login.Section())
 	s.api, err = api.New(s.node.WithPorts(api.Options{
 		Policy: policy.NewEngine(), RemoteKeys: s.remoteKeys, ClientDocuments: s.outbound, Providers: s.outbound, DemoSignIn: o.DemoSignIn, Clock: s.clock,
 		Introspections:    api.Introspections(s.config.Audit.Introspections),

@@ -18,6 +18,7 @@ func (s *Site) funcs(base string) template.FuncMap {
 		"when":     func(at identity.Instant) template.HTML { return timeElement(at, relative(at.Time().Sub(s.Clock()))) },
 		"date":     func(at identity.Instant) template.HTML { return timeElement(at, at.Time().Format(dateLayout)) },
 		"seconds":  func(n int64) string { return Duration(time.Duration(n) * time.Second) },
+		"command":  Command,
 		"count":    Count,
 		"sentence": sentence,
 		"withCode": withCode,
@@ -90,4 +91,17 @@ func sentence(text string) string {
 		text += "."
 	}
 	return text
+}
+
+// Command writes a deputy command line that is safe to paste into a POSIX shell.
+func Command(arguments ...any) string {
+	line := "deputy"
+	for _, argument := range arguments {
+		word := fmt.Sprint(argument)
+		if word == "" || strings.Trim(strings.ToLower(word), "abcdefghijklmnopqrstuvwxyz0123456789-_.,:/@+=") != "" {
+			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+		line += " " + word
+	}
+	return line
 }

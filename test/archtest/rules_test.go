@@ -238,13 +238,18 @@ var layers = []layer{
 		reason:    "a gateway has no privileges of its own, so it reaches the cluster only as a client",
 	},
 	{
+		dir:       "console",
+		mayImport: []string{"identity", "api/wire", "client", "web", "login"},
+		reason:    "the console has no privileges, so it reaches the state only as a client",
+	},
+	{
 		dir:       "node",
 		mayImport: []string{"identity", "revocation", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "tokens", "fsm", "cluster", "receipt", "api", "api/wire", "internal/privatefile"},
 		reason:    "the protocols between members implement the ports of api; they know neither its handlers nor the configuration file",
 	},
 	{
 		dir:       "server",
-		mayImport: []string{"identity", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "web", "login", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine", "internal/tlsfiles", "internal/ops"},
+		mayImport: []string{"identity", "policy", "policy/cedar", "proofs", "outbound", "sessions", "audit", "fsm", "cluster", "node", "web", "login", "api", "api/oauth", "api/admin", "api/decide", "api/stream", "api/trail", "internal/machine", "internal/tlsfiles", "internal/ops", "console"},
 		reason:    "the composition root may hold everything below it and nothing above",
 	},
 	{
