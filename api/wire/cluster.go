@@ -136,6 +136,14 @@ type NodeStatus struct {
 	Format                  int64   `json:"format,omitempty" doc:"the data format that the cluster writes"`
 	NewestFormat            int64   `json:"newest_format,omitempty" doc:"the newest format that the node can read; it also reads all older ones"`
 	Error                   string  `json:"error,omitempty" doc:"why the node could not be queried; its other status fields are then unknown"`
+
+	Certificates []Certificate `json:"certificates,omitempty" doc:"the TLS certificates that the node loads from files"`
+}
+
+// Certificate is a TLS certificate that a node uses.
+type Certificate struct {
+	Setting   string           `json:"setting" doc:"its configuration key, such as public.tls_cert"`
+	ExpiresAt identity.Instant `json:"expires_at"`
 }
 
 // SettingsUpdate is what PATCH may change of the settings. The issuer is in every token and stays.
