@@ -136,6 +136,7 @@ type NodeStatus struct {
 
 	Format       fsm.Format // that it has seen the cluster write
 	NewestFormat fsm.Format // that it can read; see reads
+	Certificates []wire.Certificate
 
 	Error string // why it could not be asked; then nothing else is set but ID
 }

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -49,6 +50,8 @@ type Options struct {
 	SessionsMiB    int
 	LeaseRenewal   time.Duration // zero: once a second
 	GossipStepWait time.Duration // zero: a minute
+
+	Certificates iter.Seq2[string, time.Time] // the setting and expiry of each TLS certificate; nil: none
 
 	Webhooks        *outbound.Webhooks
 	ApprovalTargets []string // ids of the webhooks that receive approval events

@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"github.com/deputy-id/deputy/api"
+	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/cluster"
 	"github.com/deputy-id/deputy/fsm"
+	"github.com/deputy-id/deputy/identity"
 )
 
 // NodeStatus implements api.Cluster.
@@ -26,6 +28,11 @@ func (n *Node) NodeStatus() api.NodeStatus {
 		state.Draining = !self.Draining.IsZero()
 	}
 	state.DiskFree = n.disk.free.Load()
+	if n.o.Certificates != nil {
+		for setting, expires := range n.o.Certificates {
+			state.Certificates = append(state.Certificates, wire.Certificate{Setting: setting, ExpiresAt: identity.InstantOf(expires)})
+		}
+	}
 	return state
 }
 

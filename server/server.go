@@ -197,7 +197,7 @@ func (s *Server) openNode(o Options) error {
 		Issuer: c.Issuer, ExternalURLs: c.ExternalURLs, RootTokenFile: c.RootTokenFile, PublicURL: s.publicURL(),
 		DiskReserveMiB: c.Disk.ReserveMiB, FreeBytes: o.FreeBytes, SessionsMiB: c.Sessions.IndexMiB,
 		LeaseRenewal: o.LeaseRenewal, GossipStepWait: o.GossipStepWait,
-		Webhooks: s.webhooks, ApprovalTargets: s.approvalTargets,
+		Webhooks: s.webhooks, ApprovalTargets: s.approvalTargets, Certificates: s.tls.Expiries,
 		Go: s.run, Fail: s.cancel, Clock: s.clock, Logger: s.logger, Registerer: s.registry, Version: s.version,
 	})
 	return err

@@ -30,8 +30,8 @@ func (a *handlers) agentRoutes() []api.Route {
 			Request: wire.AgentRequest{}, Response: wire.Agent{}, Status: 201, Summary: "Create an agent", Handler: a.createAgent,
 		},
 		{
-			Method: "GET", Path: path, Name: "listAgents", Kind: api.KindRead, Roles: api.Readers, Query: api.Paging,
-			Response: []wire.Agent{}, Status: 200, Summary: "List agents by id", Handler: agents.list,
+			Method: "GET", Path: path, Name: "listAgents", Kind: api.KindRead, Roles: api.Readers, Query: agentSearch().params(),
+			Response: []wire.Agent{}, Status: 200, Summary: "List or search agents", Handler: agentSearch().list,
 		},
 		{
 			Method: "GET", Path: path + "/{id}", Name: "getAgent", Kind: api.KindRead, Roles: api.Readers,

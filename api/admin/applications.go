@@ -25,8 +25,8 @@ func (a *handlers) applicationRoutes() []api.Route {
 			Request: wire.ApplicationRequest{}, Response: wire.Application{}, Status: 201, Summary: "Create an application", Handler: a.createApplication,
 		},
 		{
-			Method: "GET", Path: path, Name: "listApplications", Kind: api.KindRead, Roles: api.Readers, Query: api.Paging,
-			Response: []wire.Application{}, Status: 200, Summary: "List applications by id", Handler: applications.list,
+			Method: "GET", Path: path, Name: "listApplications", Kind: api.KindRead, Roles: api.Readers, Query: applicationSearch().params(),
+			Response: []wire.Application{}, Status: 200, Summary: "List or search applications", Handler: applicationSearch().list,
 		},
 		{
 			Method: "GET", Path: path + "/{id}", Name: "getApplication", Kind: api.KindRead, Roles: api.Readers,

@@ -97,7 +97,7 @@ func showNodeStatus(n api.NodeStatus) wire.NodeStatus {
 		AppliedIndex: n.Applied, Behind: n.Behind, Leader: n.Leader, Draining: n.Draining,
 		PendingRevocations: int64(n.Pending), ClockOffsetMilliseconds: wire.Milliseconds(n.ClockOffset),
 		DiskFreeBytes: n.DiskFree, KeyID: n.KeyID, ES256KeyID: n.ES256KeyID, Error: n.Error,
-		Version: n.Version, Format: int64(n.Format), NewestFormat: int64(n.NewestFormat),
+		Version: n.Version, Format: int64(n.Format), NewestFormat: int64(n.NewestFormat), Certificates: n.Certificates,
 	}
 }
 

@@ -22,8 +22,8 @@ func (a *handlers) principalRoutes() []api.Route {
 			Request: wire.PrincipalRequest{}, Response: wire.Principal{}, Status: 201, Summary: "Create a principal", Handler: a.createPrincipal,
 		},
 		{
-			Method: "GET", Path: path, Name: "listPrincipals", Kind: api.KindRead, Roles: api.Readers, Query: api.Paging,
-			Response: []wire.Principal{}, Status: 200, Summary: "List principals by id", Handler: principals.list,
+			Method: "GET", Path: path, Name: "listPrincipals", Kind: api.KindRead, Roles: api.Readers, Query: principalSearch().params(),
+			Response: []wire.Principal{}, Status: 200, Summary: "List or search principals", Handler: principalSearch().list,
 		},
 		{
 			Method: "GET", Path: path + "/{id}", Name: "getPrincipal", Kind: api.KindRead, Roles: api.Readers,

@@ -28,7 +28,7 @@ func (a *app) agentCommand() *cobra.Command {
 		r.item("get", "Show an agent", "-o yaml", func(in *input) (any, error) {
 			return in.client.Agent(in.ctx, in.id)
 		}),
-		r.list("List agents", "--all -o json", func(in *input) (any, error) {
+		r.search("List agents", "--all -o json", "status:active", "name, created, updated, status, owner or type", func(in *input) (any, error) {
 			return list(in, in.client.Agents, "NAME TYPE STATUS OWNER APPLICATIONS SCOPES UPDATED", func(s *sheet, g *wire.Agent) {
 				s.row(g.ID, string(g.Profile.AgentType), string(g.Status), g.Profile.OwnerGroup,
 					brief(joined(g.Applications)), brief(string(g.DefaultScopes)), s.when(g.UpdatedAt))

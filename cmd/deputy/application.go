@@ -31,7 +31,7 @@ func (a *app) applicationCommand() *cobra.Command {
 		r.item("get", "Show an application", "", func(in *input) (any, error) {
 			return in.client.Application(in.ctx, in.id)
 		}),
-		r.list("List applications", "", func(in *input) (any, error) {
+		r.search("List applications", "", "tag:production", "name, created or updated", func(in *input) (any, error) {
 			return list(in, in.client.Applications, "NAME AUDIENCE VERIFICATION SCOPES TAGS", func(s *sheet, p *wire.Application) {
 				s.row(p.ID, p.Audience, string(p.Verification), brief(string(p.Scopes)), brief(joined(p.Tags)))
 			})

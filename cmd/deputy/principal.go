@@ -24,7 +24,7 @@ func (a *app) principalCommand() *cobra.Command {
 		r.item("get", "Show a principal", "", func(in *input) (any, error) {
 			return in.client.Principal(in.ctx, in.id)
 		}),
-		r.list("List principals", "--limit 20", func(in *input) (any, error) {
+		r.search("List principals", "--limit 20", "group:sales", "name, created, updated or status", func(in *input) (any, error) {
 			return list(in, in.client.Principals, "ID STATUS NAME GROUPS UPDATED", func(s *sheet, p *wire.Principal) {
 				s.row(p.ID, string(p.Status), brief(p.DisplayName), brief(commas(p.Groups)), s.when(p.UpdatedAt))
 			})

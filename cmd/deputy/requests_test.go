@@ -53,6 +53,7 @@ func TestCommandsSayWhatTheAPIUnderstands(t *testing.T) {
 		{[]string{"agent", "create", "a-1", "--scope", "a"}, "POST /api/v1/agents", `{"profile":{"name":"a-1","agent_type":"autonomous"},"default_scopes":["a"],"max_session_duration_seconds":3600}`},
 		{[]string{"agent", "create", "a-1", "--application", ""}, "POST /api/v1/agents", `{"profile":{"name":"a-1","agent_type":"autonomous"},"max_session_duration_seconds":3600,"applications":[]}`},
 		{[]string{"agent", "update", "a-1", "--application", ""}, "PATCH /api/v1/agents/a-1", `{"applications":[]}`},
+		{[]string{"agent", "list", "--search", "a b", "--sort", "-created"}, "GET /api/v1/agents?q=a+b&sort=-created", ""},
 		{[]string{"agent", "list", "--limit", "5", "--after", "a"}, "GET /api/v1/agents?after=a&limit=5", ""},
 		{[]string{"agent", "update", "a-1", "--description", "", "--scope", "x", "--revoke"}, "PATCH /api/v1/agents/a-1?revoke=true", `{"profile":{"description":""},"default_scopes":["x"]}`},
 		{[]string{"agent", "delete", "a-1", "--reason", "old"}, "DELETE /api/v1/agents/a-1?reason=old", ""},

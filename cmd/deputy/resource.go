@@ -69,6 +69,14 @@ func (r resource) list(short, examples string, act action) *cobra.Command {
 	return r.app.paged(r.command("list", short, examples, act))
 }
 
+// search is list with --search and --sort. The help shows the sample term and the columns.
+func (r resource) search(short, examples, term, columns string, act action) *cobra.Command {
+	cmd := r.list(short, examples+"\n--search "+term+" --sort=-created", act)
+	cmd.Flags().StringVar(&r.app.page.Search, "search", "", "words, or terms such as "+term+"; all must match")
+	cmd.Flags().StringVar(&r.app.page.Sort, "sort", "", columns+"; a leading - reverses the order")
+	return cmd
+}
+
 // create builds a command that sends a form. If the form has a name field, the argument fills it.
 func (r resource) create(verb, short, examples string, f *form, send action) *cobra.Command {
 	act := f.submit(r.app, f.whole, send)

@@ -48,3 +48,12 @@ func (f *Files) warn(now time.Time) {
 	}
 	logger.Warn("the certificate expires soon: replace the files; the process takes them without a restart", "days_left", int(expires.Sub(now)/(24*time.Hour)))
 }
+
+// Expiries yields the setting and the expiry of each certificate in use.
+func (s *Watcher) Expiries(yield func(setting string, expires time.Time) bool) {
+	for _, f := range s.files {
+		if f.paths.Cert != "" && !yield(f.setting, f.expires()) {
+			return
+		}
+	}
+}
