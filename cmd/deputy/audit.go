@@ -12,6 +12,7 @@ import (
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/internal/auditview"
 )
 
 func (a *app) auditCommand() *cobra.Command {
@@ -172,11 +173,11 @@ func reasonText(r *wire.AuditRecord) string {
 
 func decisionText(r *wire.AuditRecord) string {
 	switch {
-	case isGatewayOutcome(r) && r.Reason == "unknown":
+	case auditview.IsGatewayOutcome(r) && r.Reason == "unknown":
 		return "allowed, unknown"
 	case r.Decision == "allowed" && r.Outcome == "failure":
 		return "allowed, failed"
-	case isGatewayOutcome(r):
+	case auditview.IsGatewayOutcome(r):
 		return "allowed, finished"
 	}
 	return r.Decision

@@ -3,10 +3,11 @@ package main
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/identity"
+	"github.com/deputy-id/deputy/internal/auditview"
 )
 
 func (a *app) auditSession(in *input) (any, error) {
@@ -16,7 +17,11 @@ func (a *app) auditSession(in *input) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	stop, err := trail.findStop(inOrder(records))
+	var revokedBy identity.Handle
+	if state, err := in.client.Session(in.ctx, in.id); err == nil {
+		revokedBy = state.RevokedBy
+	}
+	stop, err := auditview.FindStop(trail.search, auditview.InOrder(records), revokedBy)
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +29,7 @@ func (a *app) auditSession(in *input) (any, error) {
 		records = append(records, *stop)
 	}
 	defer a.noteSilent(trail.nodes)
-	if err := a.printAudit(withoutRepeats(inOrder(records)), ""); err != nil || a.output != formatTable {
+	if err := a.printAudit(auditview.WithoutRepeats(auditview.InOrder(records)), ""); err != nil || a.output != formatTable {
 		return nil, err
 	}
 	if stop != nil {
@@ -35,7 +40,7 @@ func (a *app) auditSession(in *input) (any, error) {
 		return nil, err
 	}
 	for i := range hops.Items {
-		if hop := &hops.Items[i]; startsSession(*hop) {
+		if hop := &hops.Items[i]; auditview.StartsSession(*hop) {
 			a.note("a sub-agent continued this session (%s); 'deputy audit session %s' shows its records", chainText(hop), hop.Session)
 		}
 	}
@@ -54,44 +59,14 @@ func stopperText(in *input, stop *wire.AuditRecord) string {
 	return cmp.Or(stop.Person, stop.Credential, chainText(stop))
 }
 
-func startsSession(r wire.AuditRecord) bool {
-	return (r.Kind == "mint" || r.Kind == "exchange") && r.Decision == "allowed" && r.Session != ""
-}
-
-// isGatewayOutcome excludes the tool calls that applications report, whose request ids may repeat.
-func isGatewayOutcome(r *wire.AuditRecord) bool {
-	return r.Kind == "tool" && r.Action == "CallTool" && strings.HasPrefix(r.Detail, "gateway ")
-}
-
-// inOrder sorts by the time of the event, because gateways upload late. Within one millisecond, a cause precedes its effect.
-func inOrder(records []wire.AuditRecord) []wire.AuditRecord {
-	stage := func(r *wire.AuditRecord) int {
-		switch {
-		case startsSession(*r):
-			return 0
-		case r.Kind == "revoke":
-			return 3
-		case r.Reason == "stopped" || r.Reason == "revoked":
-			return 4
-		case r.Kind == "tool":
-			return 2
+// search implements auditview.Search.
+func (t *trailReader) search(f client.AuditFilter, keep func(*wire.AuditRecord) bool) ([]wire.AuditRecord, error) {
+	found, _, err := t.read(func(l client.List) (*client.AuditPage, error) {
+		page, err := t.in.client.Audit(t.in.ctx, f, l)
+		if err == nil {
+			page.Items = slices.DeleteFunc(page.Items, func(r wire.AuditRecord) bool { return !keep(&r) })
 		}
-		return 1
-	}
-	slices.SortStableFunc(records, func(x, y wire.AuditRecord) int { return cmp.Or(cmp.Compare(x.Time, y.Time), stage(&x)-stage(&y)) })
-	return records
-}
-
-// withoutRepeats removes the copies that a gateway's retry left at a second node.
-func withoutRepeats(records []wire.AuditRecord) []wire.AuditRecord {
-	seen := map[[6]string]bool{}
-	return slices.DeleteFunc(records, func(r wire.AuditRecord) bool {
-		if r.Kind != "proxy" && !isGatewayOutcome(&r) {
-			return false
-		}
-		key := [...]string{r.Kind, r.RequestID, r.Target, r.Tool, r.Decision, r.Reason}
-		repeated := seen[key]
-		seen[key] = true
-		return repeated
+		return page, err
 	})
+	return found, err
 }

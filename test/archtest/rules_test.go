@@ -189,6 +189,11 @@ var layers = []layer{
 		reason:    "a client is linked into other people's programs; it must not bring raft, a database or an HTTP server",
 	},
 	{
+		dir:       "internal/auditview",
+		mayImport: []string{"identity", "api/wire", "client"},
+		reason:    "the command line and the console interpret audit records alike",
+	},
+	{
 		dir:       "web",
 		mayImport: []string{"identity", "api/wire", "client"},
 		reason:    "pages have no privileges of their own, so they reach the cluster only as a client",
@@ -239,7 +244,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "console",
-		mayImport: []string{"identity", "api/wire", "client", "web", "login"},
+		mayImport: []string{"identity", "api/wire", "client", "web", "login", "audit", "internal/auditview"},
 		reason:    "the console has no privileges, so it reaches the state only as a client",
 	},
 	{
@@ -278,7 +283,7 @@ var layers = []layer{
 	},
 	{
 		dir:       "cmd/deputy",
-		mayImport: []string{"identity", "policy", "policy/cedar", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine", "gateway", "gateway/mcp", "gateway/stdio", "internal/textfile"},
+		mayImport: []string{"identity", "policy", "policy/cedar", "policy/policytest", "audit", "api/wire", "tokens", "client", "server", "bench", "bench/load", "bench/result", "bench/report", "bench/compare", "internal/privatefile", "internal/machine", "gateway", "gateway/mcp", "gateway/stdio", "internal/textfile", "internal/auditview"},
 		reason:    "the command turns flags into options and answers into text; what it needs of the inner packages it asks of server or over the wire",
 	},
 	{

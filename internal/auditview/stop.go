@@ -1,4 +1,4 @@
-package main
+package auditview
 
 import (
 	"slices"
@@ -22,51 +22,46 @@ type ancestry struct {
 	start, end identity.Instant
 }
 
-// findStop returns the record of the first stop that ended the session, or nil. The session's records are sorted by time.
-func (t *trailReader) findStop(records []wire.AuditRecord) (first *wire.AuditRecord, _ error) {
+// Search returns the records that match a filter and that keep accepts.
+type Search func(f client.AuditFilter, keep func(*wire.AuditRecord) bool) ([]wire.AuditRecord, error)
+
+// FindStop returns the record of the first stop that ended the session, or nil. The session's records are sorted by time.
+// revokedBy comes from the session's state, and may be empty. No record names the signing key or the delegation's creator,
+// but the nodes know them until the session expires.
+func FindStop(search Search, records []wire.AuditRecord, revokedBy identity.Handle) (first *wire.AuditRecord, _ error) {
 	if len(records) == 0 {
 		return nil, nil
 	}
-	of, err := t.ancestryOf(records)
+	of, err := ancestryOf(search, records)
 	if err != nil {
 		return nil, err
 	}
+	of.ids = append(of.ids, string(revokedBy))
 	stops := client.AuditFilter{
 		Kind: "revoke", Outcome: "success", From: of.start.Add(-stopMargin).Time(), To: (of.end + 1).Time(), OldestFirst: true,
 	}
-	found, _, err := t.read(func(l client.List) (*client.AuditPage, error) {
-		page, err := t.in.client.Audit(t.in.ctx, stops, l)
-		if err == nil {
-			page.Items = slices.DeleteFunc(page.Items, func(r wire.AuditRecord) bool { return !of.stoppedBy(&r) })
-		}
-		return page, err
-	})
+	found, err := search(stops, of.stoppedBy)
 	if len(found) > 0 {
-		first = &inOrder(found)[0]
+		first = &InOrder(found)[0]
 	}
 	return first, err
 }
 
-func (t *trailReader) ancestryOf(records []wire.AuditRecord) (*ancestry, error) {
-	in := t.in
-	r := records[max(slices.IndexFunc(records, startsSession), 0)]
+func ancestryOf(search Search, records []wire.AuditRecord) (*ancestry, error) {
+	r := records[max(slices.IndexFunc(records, StartsSession), 0)]
 	// A call can outlive its token, and a stop still ends it.
-	of := &ancestry{ids: []string{in.id}, start: r.Time, end: max(r.Expires, records[len(records)-1].Time)}
+	of := &ancestry{ids: []string{r.Session}, start: r.Time, end: max(r.Expires, records[len(records)-1].Time)}
 	for _, link := range r.Chain {
 		of.principal += link.User
 		of.agents, of.ids = append(of.agents, link.Agent), append(of.ids, link.Delegation)
 	}
-	// No record names the signing key or the delegation's creator, but the nodes know them until the session expires.
-	if state, err := in.client.Session(in.ctx, in.id); err == nil {
-		of.ids = append(of.ids, string(state.RevokedBy))
-	}
-	for hop := 0; hop < identity.MaxChain && startsSession(r); hop++ {
+	for hop := 0; hop < identity.MaxChain && StartsSession(r); hop++ {
 		of.ids = append(of.ids, r.Credential, r.Target)
 		if !strings.HasPrefix(r.Target, identity.PrefixSession) {
 			break
 		}
 		parent := client.AuditFilter{Session: r.Target, Kind: "mint,exchange", Decision: "allowed"}
-		found, _, err := t.read(func(l client.List) (*client.AuditPage, error) { return in.client.Audit(in.ctx, parent, l) })
+		found, err := search(parent, func(*wire.AuditRecord) bool { return true })
 		if err != nil || len(found) == 0 {
 			return of, err
 		}
@@ -76,7 +71,7 @@ func (t *trailReader) ancestryOf(records []wire.AuditRecord) (*ancestry, error) 
 }
 
 func (of *ancestry) stoppedBy(r *wire.AuditRecord) bool {
-	if strings.HasPrefix(r.Detail, "dry run, nothing was changed") || r.Action == "activateAgent" {
+	if IsDryRun(r) || r.Action == "activateAgent" {
 		return false
 	}
 	return slices.ContainsFunc(r.Handles, func(h identity.Handle) bool {
