@@ -26,6 +26,7 @@ BENCH_RUNS   ?= 3
 RACE_COUNT   ?= 5
 FAULT_ROUNDS ?= 20
 BROWSER_TESTS ?= *
+CONSOLE_AGENTS ?= 100000
 # Packages tested at once. Most tests wait for elections and leases, so this can exceed the number of cores.
 TEST_PACKAGES ?= 4
 # The slowest packages start first, so that none runs alone at the end.
@@ -64,7 +65,7 @@ CONCURRENT := ./revocation/... ./receipt/... ./proofs/... ./tokens/... ./fsm/...
 # The go command stamps nothing in a second worktree of a repository.
 COMMIT := $(shell git rev-parse --short=12 HEAD 2>/dev/null | tr -d '\n' && (git diff --quiet HEAD 2>/dev/null || echo +changes))
 
-.PHONY: build run quick test browser record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults gateway-faults approval-faults consent-faults idle robustness sim upgrade testdata chains mutants long clean help
+.PHONY: build run quick test browser console-scale record race cover fuzz fuzz-long bench microbench tools lint tidy fmt check faults gateway-faults approval-faults consent-faults idle robustness sim upgrade testdata chains mutants long clean help
 
 build: ## build ./bin/deputy
 	$(GO) build -buildvcs=$(VCS) -ldflags '-X main.buildCommit=$(COMMIT)' -o $(BIN) ./cmd/deputy
@@ -89,6 +90,9 @@ browser: $(if $(DEPUTY_BIN),,build) ## the pages in headless Chromium (BROWSER_T
 		echo "skipping the browser tests: install Chromium, and run npm ci --prefix test/thirdparty"; exit; fi; \
 	$(GO) build -buildvcs=false -o bin/browser/ ./test/thirdparty/browser/...; \
 	node --test --test-concurrency=3 --test-timeout=600000 --test-reporter=spec $(BROWSER_TESTS:%=test/thirdparty/browser/%.test.mjs)
+
+console-scale: $(if $(DEPUTY_BIN),,build) ## time and size of the console pages with CONSOLE_AGENTS (100000) agents
+	node test/thirdparty/browser/console-scale.mjs $(CONSOLE_AGENTS)
 
 record: ## add the public interfaces of the commit RELEASE to test/compat
 	@[ -n "$(RELEASE)" ] || { echo "name the release: make record RELEASE=<commit>"; exit 2; }; \

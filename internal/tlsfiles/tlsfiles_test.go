@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -198,6 +199,7 @@ func TestExpiryIsLoggedOnceADayAndExported(t *testing.T) {
 		return families[0].GetMetric()[0].GetGauge().GetValue()
 	}
 	require.EqualValues(t, expires.Unix(), exported())
+	require.Equal(t, map[string]time.Time{"public.tls_cert": expires.UTC()}, maps.Collect(s.Expiries))
 
 	// said is what the log says from one time before the end to another, looked at every minute.
 	said := func(from, to time.Duration) (soon, expired int) {
