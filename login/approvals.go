@@ -2,6 +2,7 @@ package login
 
 import (
 	"cmp"
+	"context"
 	"strings"
 
 	"github.com/deputy-id/deputy/api/wire"
@@ -12,7 +13,15 @@ import (
 
 func listApprovals(r *web.Request) error {
 	status := cmp.Or(identity.ApprovalStatus(r.FormValue("status")), identity.ApprovalPending)
-	page, err := r.API.Approvals(r.Context(), client.ApprovalFilter{Status: status, Agent: r.FormValue("agent")}, listOf(r))
+	page, err := web.Fetch(r, func(ctx context.Context, list client.List) (*client.Page[wire.Approval], error) {
+		return r.API.Approvals(ctx, client.ApprovalFilter{Status: status, Agent: r.FormValue("agent")}, list)
+	}, web.Columns[wire.Approval]{
+		"id":      func(a wire.Approval) string { return a.ID },
+		"agent":   func(a wire.Approval) string { return a.AgentID },
+		"user":    func(a wire.Approval) string { return a.PrincipalUserID },
+		"request": func(a wire.Approval) string { return a.Tool + " " + a.Application + " " + a.TriggerReason },
+		"created": func(a wire.Approval) string { return a.CreatedAt.String() },
+	})
 	if err != nil {
 		return err
 	}

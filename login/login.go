@@ -27,7 +27,7 @@ const (
 func Section() web.Section {
 	return web.Section{
 		Templates: templates,
-		Funcs:     template.FuncMap{"activityText": activityText},
+		Funcs:     template.FuncMap{"activityText": activityText, "stopSubject": StopSubject},
 		Pages: []web.Page{
 			{Pattern: "GET " + web.LoginPath, Handler: showSignIn, Public: true},
 			{Pattern: "POST " + web.LoginPath, Handler: startSignIn, Public: true},

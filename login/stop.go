@@ -3,6 +3,7 @@ package login
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -17,8 +18,11 @@ func FollowStop(r *web.Request, index uint64, stop *wire.Stop) error {
 	switch {
 	case !stop.Committed:
 		return &web.Problem{
-			Status: http.StatusServiceUnavailable, Title: "The stop is not confirmed yet", Detail: stop.Detail,
-			Hint: "Some nodes may still accept the tokens. Go back, and repeat the stop.", Action: "Go back", Link: r.PublicURL(r.Here()),
+			Status: http.StatusServiceUnavailable, Title: "The stop is not confirmed yet",
+			Detail: "This node cannot reach a majority of the cluster. It has saved the stop, and will commit it when a majority is back. " +
+				"Until then, only the nodes that it reaches refuse the tokens.",
+			Hint:   "Other nodes and gateways may still accept them. Repeat the stop, at another node if you can. Repeating it is safe.",
+			Action: "Go back", Link: r.PublicURL(r.Here()),
 		}
 	case index == 0: // there was nothing to stop
 		return r.Redirect(r.Here())
@@ -44,7 +48,10 @@ type Progress struct{ *wire.Fence }
 // ProgressLine is the state of one node or gateway.
 type ProgressLine struct {
 	Name, Status, Tone, Detail string
-	LeftMilliseconds           int64 // until the wait ends at the latest; 0: unknown, or not waiting
+	LeftMilliseconds           int64   // until the wait ends at the latest; 0: unknown, or not waiting
+	Elapsed, Limit             float64 // the bar of the chart, in percent of the longest wait
+
+	milliseconds float64
 }
 
 // LeftSeconds rounds up.
@@ -53,12 +60,13 @@ func (l ProgressLine) LeftSeconds() int64 { return (l.LeftMilliseconds + 999) / 
 // Subject names what was stopped.
 func (p Progress) Subject() string {
 	if len(p.Stops) == 1 {
-		return subjectOf(p.Stops[0])
+		return StopSubject(p.Stops[0])
 	}
 	return fmt.Sprint("log entry ", p.Index)
 }
 
-func subjectOf(s wire.StopRecord) string {
+// StopSubject names what a stop ended.
+func StopSubject(s wire.StopRecord) string {
 	switch {
 	case s.Kind == "session" || s.Kind == "delegation":
 		return strings.TrimSuffix("a "+s.Kind+" of "+s.AgentID, " of ")
@@ -68,8 +76,20 @@ func subjectOf(s wire.StopRecord) string {
 	return cmp.Or(s.AgentID, s.PrincipalID, "selected tokens")
 }
 
-// Lines lists the nodes, and then the gateways.
-func (p Progress) Lines() (lines []ProgressLine) {
+// Lines lists the nodes, and then the gateways. Their bars share one scale.
+func (p Progress) Lines() []ProgressLine {
+	lines, longest := p.unscaledLines(), 1.0
+	for _, l := range lines {
+		longest = max(longest, l.milliseconds+float64(l.LeftMilliseconds))
+	}
+	percent := func(milliseconds float64) float64 { return max(1, math.Round(100*milliseconds/longest)) }
+	for i, l := range lines {
+		lines[i].Elapsed, lines[i].Limit = percent(l.milliseconds), percent(l.milliseconds+float64(l.LeftMilliseconds))
+	}
+	return lines
+}
+
+func (p Progress) unscaledLines() (lines []ProgressLine) {
 	for _, n := range p.Nodes {
 		lines = append(lines, p.line("Node "+n.ID, n.State, n.After, n.Latest))
 	}
@@ -92,11 +112,11 @@ func (p Progress) Lines() (lines []ProgressLine) {
 func (p Progress) line(name, state string, after float64, latest identity.Instant) ProgressLine {
 	switch state {
 	case wire.NodeFenced:
-		return ProgressLine{Name: name, Status: "Confirmed", Tone: "good", Detail: fmt.Sprintf("after %.0f ms", max(after, 1))}
+		return ProgressLine{Name: name, milliseconds: after, Status: "Confirmed", Tone: "good", Detail: fmt.Sprintf("after %.0f ms", max(after, 1))}
 	case wire.NodeLeaseExpired:
-		return ProgressLine{Name: name, Status: "Lease expired", Tone: "info", Detail: "no response; it accepts no tokens until it has caught up"}
+		return ProgressLine{Name: name, milliseconds: after, Status: "Lease expired", Tone: "info", Detail: "no response; it accepts no tokens until it has caught up"}
 	}
-	return ProgressLine{Name: name, Status: "Waiting", Tone: "warn", Detail: "no response yet", LeftMilliseconds: max(0, latest.Sub(p.Now).Milliseconds())}
+	return ProgressLine{Name: name, milliseconds: after, Status: "Waiting", Tone: "warn", Detail: "no response yet", LeftMilliseconds: max(0, latest.Sub(p.Now).Milliseconds())}
 }
 
 // UnlistedGateways counts the gateways beyond the API's limit.
@@ -113,7 +133,7 @@ func (p Progress) ReceiptText() string {
 	fmt.Fprintf(&b, "Stop %d was fenced at %s.\n", p.Index, p.FencedAt)
 	for _, s := range p.Stops {
 		// The quotes keep a reason from adding lines of its own.
-		fmt.Fprintf(&b, "%s stopped %s at %s: %q\n", cmp.Or(s.ByName, s.By), subjectOf(s), s.At, s.Reason)
+		fmt.Fprintf(&b, "%s stopped %s at %s: %q\n", cmp.Or(s.ByName, s.By), StopSubject(s), s.At, s.Reason)
 	}
 	for _, line := range p.Lines() {
 		fmt.Fprintf(&b, "%s: %s (%s)\n", line.Name, strings.ToLower(line.Status), line.Detail)

@@ -35,20 +35,28 @@ type Columns[T any] map[string]func(T) string
 
 // Fetch reads a list from the API, and arranges it.
 func Fetch[T any](r *Request, get func(context.Context, client.List) (*client.Page[T], error), columns Columns[T]) (Rows[T], error) {
-	var all []T
+	all, partial, err := ReadAll(r.Context(), get)
+	if err != nil {
+		return Rows[T]{}, err
+	}
+	rows := Arrange(r, all, columns)
+	rows.Partial = partial
+	return rows, nil
+}
+
+// ReadAll reads a list from the API. The result is partial if the list is too long.
+func ReadAll[T any](ctx context.Context, get func(context.Context, client.List) (*client.Page[T], error)) (all []T, partial bool, err error) {
 	list := client.List{Limit: 1000}
 	for range maxFetches {
-		page, err := get(r.Context(), list)
+		page, err := get(ctx, list)
 		if err != nil {
-			return Rows[T]{}, err
+			return nil, false, err
 		}
 		if all, list.After = append(all, page.Items...), page.Next; page.Next == "" || len(all) >= maxRows {
 			break
 		}
 	}
-	rows := Arrange(r, all, columns)
-	rows.Partial = list.After != ""
-	return rows, nil
+	return all, list.After != "", nil
 }
 
 // Arrange filters, sorts and pages items by the parameters q, sort and after.

@@ -56,6 +56,11 @@ func (r *Request) run() error {
 		r.wrote = true
 	}
 	if !r.page.Public {
+		query := r.URL.Query()
+		if _, secret := identity.Redact(query.Get("q")); secret && r.reads() { // a list would repeat it in its filter and links
+			query.Set("q", identity.Redacted)
+			return r.Redirect(r.URL.EscapedPath() + "?" + query.Encode())
+		}
 		if err := r.RequireSignIn(); err != nil {
 			return err
 		}

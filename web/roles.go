@@ -37,8 +37,8 @@ func satisfies(role identity.Role, needed []identity.Role) bool {
 	return role == identity.RoleAdmin || slices.Contains(needed, role)
 }
 
-// navigation keeps the pages of a lapsed role, which offer a new sign-in.
-func (r *Request) navigation() (links []Link) {
+// Navigation lists the pages for the user's roles. It keeps the pages of a lapsed role, which offer a new sign-in.
+func (r *Request) Navigation() (links []Link) {
 	for _, section := range r.site.sections {
 		for _, page := range section.Pages {
 			if page.Nav != "" && (r.Can(page.Roles...) || r.lapsed(page.Roles) != "") {

@@ -109,7 +109,7 @@ func (s *Site) Serve(w http.ResponseWriter, request *http.Request, transport htt
 }
 
 func goHome(r *Request) error {
-	if links := r.navigation(); len(links) > 0 {
+	if links := r.Navigation(); len(links) > 0 {
 		return r.Redirect(links[0].Path)
 	}
 	return notFound(r)

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/deputy-id/deputy/api/wire"
@@ -21,13 +22,23 @@ func (v *View) Node() string { return v.r.site.NodeID }
 func (v *View) Stale() bool { return v.r.stale.Load() }
 
 // Navigation lists the pages for the user's roles.
-func (v *View) Navigation() []Link { return v.r.navigation() }
+func (v *View) Navigation() []Link { return v.r.Navigation() }
 
 // Can reports whether the user has one of the roles.
 func (v *View) Can(roles ...identity.Role) bool { return v.r.Can(roles...) }
 
 // Here is Request.Here.
 func (v *View) Here() string { return v.r.Here() }
+
+// Elsewhere lists this page's URL at the cluster's other public addresses.
+func (v *View) Elsewhere() (urls []string) {
+	for _, a := range v.r.addresses {
+		if u := a.origin() + a.path + v.Here(); a != v.r.address && (a.scheme == "https" || a.loopback) && !slices.Contains(urls, u) {
+			urls = append(urls, u)
+		}
+	}
+	return urls
+}
 
 // Rejection returns the error that was passed to Reject, or nil.
 func (v *View) Rejection() *Problem { return v.r.rejection }

@@ -52,7 +52,7 @@ Logs are in %[5]s, metrics at http://%[6]s/metrics.
 `, shellWord(filepath.Join(d.dir, "env")), shellWord(os.Args[0]), d.nodes[0].url(), envToken, filepath.Join(d.dir, "*", "log"), d.nodes[0].address(opsOffset))
 	if d.gateway.running() {
 		fmt.Fprintf(d.out, "\nOpen %s in a browser: pick a name, let an agent read your mail, and take it back.\n", d.helper.url())
-		fmt.Fprintf(d.out, "Your agents and approvals are at %s/console\n\n", d.nodes[0].url())
+		fmt.Fprintf(d.out, "The console is at %s/console (sign in as admin@example.com).\n\n", d.nodes[0].url())
 	}
 	fmt.Fprintln(d.out, "Ctrl-C stops the nodes and the gateway. The next run uses the same data.")
 	return nil
