@@ -54,7 +54,7 @@ func searchSources(text string) []searchSource {
 	case identity.PrefixApproval:
 		return append(sources, searchSource{"Approvals", "", web.Command("approval", "get", text), nil, searcher.approval})
 	}
-	return append(sources, searchSource{"Calls", "", web.Command("audit", "query", "--request-id", text), roles(identity.RoleAuditor), searcher.call})
+	return append(sources, searchSource{"Calls", "", web.Command("audit", "query", "--request", text), roles(identity.RoleAuditor), searcher.call})
 }
 
 const searchTokensPath = "/console/settings?tab=tokens"

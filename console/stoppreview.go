@@ -3,7 +3,9 @@ package console
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -81,6 +83,11 @@ func inBackground[T any](ctx context.Context, read func() (T, error)) func() (T,
 	var value, none T
 	done := make(chan error, 1)
 	go func() {
+		defer func() {
+			if broken := recover(); broken != nil { // as in a handler, it must not end the node
+				done <- fmt.Errorf("panic of type %T: %s", broken, debug.Stack())
+			}
+		}()
 		var err error
 		value, err = read()
 		done <- err
