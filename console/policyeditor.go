@@ -66,9 +66,14 @@ func submitPolicy(r *web.Request) error {
 		ID: cmp.Or(r.PathValue("id"), strings.TrimSpace(r.FormValue("id"))), Description: r.FormValue("description"), Text: policyText(r.FormValue("text")),
 	}
 	editor, err := openPolicy(r)
-	if err != nil { // the draft must survive, even if its policy was deleted meanwhile
-		r.Form.Set("id", draft.ID)
-		return r.Reject(err, "policy.html", &policyEditor{Policy: &wire.Policy{Mode: identity.PolicyMonitor}, Draft: draft.Text})
+	if err != nil { // the draft must survive
+		unread := &wire.Policy{ID: draft.ID}
+		unread.Revision, _ = seenRevision(r)               // saving checks it
+		if identity.CodeOf(err) == identity.CodeNotFound { // offer to create it again
+			unread = &wire.Policy{Mode: identity.PolicyMonitor}
+			r.Form.Set("id", draft.ID)
+		}
+		return r.Reject(err, "policy.html", &policyEditor{Policy: unread, Draft: draft.Text})
 	}
 	editor.Draft = draft.Text
 	if r.FormValue("do") == "save" {
