@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,16 +18,22 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/client"
+	"github.com/deputy-id/deputy/identity"
 )
 
 // A real process gets the signal. It answers with the certificate that is in its files, and ends in order when it is told to.
 func TestNodeReadsItsCertificateAgainOnSIGHUPAndByItself(t *testing.T) {
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key")
+	expires := time.Now().Truncate(time.Second)
 	renew := func(serial int64) {
+		expires = expires.Add(time.Hour)
 		public, private, err := ed25519.GenerateKey(nil)
 		require.NoError(t, err)
-		template := &x509.Certificate{SerialNumber: big.NewInt(serial), NotAfter: time.Now().Add(time.Hour)}
+		template := &x509.Certificate{SerialNumber: big.NewInt(serial), NotAfter: expires}
 		der, err := x509.CreateCertificate(nil, template, template, public, private)
 		require.NoError(t, err)
 		secret, err := x509.MarshalPKCS8PrivateKey(private)
@@ -79,6 +86,17 @@ log: {format: text}
 	eventually("the new certificate is served", func() bool { return served() == 2 })
 	renew(3)
 	eventually("the next one is served by itself", func() bool { return served() == 3 })
+
+	root, err := os.ReadFile(filepath.Join(dir, "root"))
+	require.NoError(t, err)
+	c, err := client.New(client.Options{
+		Addresses: []string{"https://" + address}, Token: strings.TrimSpace(string(root)),
+		Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}, //nolint:gosec // the test's own node
+	})
+	require.NoError(t, err)
+	status, err := c.Status(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []wire.Certificate{{Setting: "public.tls_cert", ExpiresAt: identity.InstantOf(expires)}}, status.Items[0].Certificates)
 
 	require.NoError(t, node.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, node.Wait(), logged)
