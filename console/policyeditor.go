@@ -35,6 +35,16 @@ func (e *policyEditor) Unsaved() bool { return e.Draft != policyText(e.Text) }
 // Breaks is the number of calls that would fail, without a noun.
 func (e *policyEditor) Breaks() string { return strings.Fields(web.Count(e.Replay.Breaks, "call"))[0] }
 
+// Examples returns a page of the replayed calls with one outcome.
+func (e *policyEditor) Examples(outcome string) (calls []wire.ReplayRecord) {
+	for _, call := range e.Replay.Examples {
+		if call.Outcome == outcome && len(calls) < web.PageSize {
+			calls = append(calls, call)
+		}
+	}
+	return calls
+}
+
 // policyText undoes the line ends that browsers send.
 func policyText(text string) string { return strings.ReplaceAll(text, "\r\n", "\n") }
 
@@ -108,7 +118,7 @@ func replayPolicy(r *web.Request, draft wire.PolicyRequest) (*wire.Replay, error
 		return nil, web.Invalid("since", "must be a duration such as 24h")
 	}
 	draft.ID, draft.Mode = cmp.Or(draft.ID, "unnamed-draft"), identity.PolicyEnforce
-	request := wire.ReplayRequest{SinceSeconds: int64(since / time.Second), Records: wire.MaxReplayRecords}
+	request := wire.ReplayRequest{SinceSeconds: int64(since / time.Second), Records: wire.MaxReplayRecords, Examples: wire.MaxReplayedShown}
 	ctx, cancel := context.WithTimeout(r.Context(), policyReplayTime)
 	defer cancel()
 	replay, err := r.API.ReplayAll(ctx, request, []wire.PolicyRequest{draft})
