@@ -57,7 +57,7 @@ func searchSources(text string) []searchSource {
 	return append(sources, searchSource{"Calls", "", web.Command("audit", "query", "--request", text), roles(identity.RoleAuditor), searcher.call})
 }
 
-const searchTokensPath = "/console/settings?tab=tokens"
+const searchTokensPath = "/console/settings/tokens"
 
 // searcher is one search. Its methods run concurrently.
 type searcher struct {
@@ -180,7 +180,7 @@ func (s searcher) pages() (hits []searchHit, _ error) {
 		"Policies":     "Edit, replay and enforce a policy",
 		"Audit":        "Search and export the log of sessions and calls",
 		"Cluster":      "Nodes, gateways, leases and certificates; join, drain and remove",
-		"Settings":     "API tokens, identity providers and limits",
+		"Settings":     "API tokens, identity providers, OAuth clients and limits",
 	}
 	for _, link := range s.r.Navigation() {
 		if s.matches(link.Label, topics[link.Label]) {
