@@ -82,7 +82,7 @@ func (e *integrityEvidence) check(r *web.Request, c *chainCheck) error {
 func (e *integrityEvidence) beforeCheckpoint(ctx context.Context, node string) []wire.AuditRecord {
 	var newest wire.AuditCheckpoint
 	for _, k := range e.held.Checkpoints {
-		if k.Node == node && k.Time >= newest.Time {
+		if k.Node == node && (k.Time > newest.Time || k.Time == newest.Time && k.Through > newest.Through) {
 			newest = k
 		}
 	}
