@@ -67,7 +67,7 @@ func (a *activity) read(r *web.Request, f client.AuditFilter) error {
 	if err != nil {
 		return err
 	}
-	a.Rows = auditRows(page.Items)
+	a.Rows = auditRows(r, page.Items...)
 	if page.Next != "" {
 		a.Next = activityLink(r, "", "after", page.Next).Path
 	}

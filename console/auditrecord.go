@@ -42,7 +42,7 @@ func showAuditRecord(r *web.Request) error {
 	} else if record, err = findUnprovenRecord(r, sequence, err); record == nil {
 		return err
 	}
-	page := auditRecordPage{Row: describeRecord(record), Facts: auditFacts(record), Line: clipAuditText(string(record.Line), 16<<10)}
+	page := auditRecordPage{Row: auditRows(r, *record)[0], Facts: auditFacts(record), Line: clipAuditText(string(record.Line), 16<<10)}
 	if err != nil {
 		page.Unproven = r.Explain(err)
 	} else if _, page.Invalid = verifyAuditProof(proof, auditKey(held, node)); page.Invalid == nil {

@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"github.com/deputy-id/deputy/api/wire"
+	"github.com/deputy-id/deputy/client"
 	"github.com/deputy-id/deputy/internal/auditview"
 	"github.com/deputy-id/deputy/web"
 )
@@ -19,9 +20,20 @@ type auditRow struct {
 	Status, Tone                    string
 }
 
-func auditRows(records []wire.AuditRecord) (rows []auditRow) {
+// auditRows names the API tokens that still exist. Other callers keep their ids.
+func auditRows(r *web.Request, records ...wire.AuditRecord) (rows []auditRow) {
+	names := map[string]string{}
+	if tokens, err := r.API.APITokens(r.Context(), client.List{Limit: trailPageLimit}); err == nil {
+		for _, token := range tokens.Items {
+			names[token.ID] = "API token " + clipAuditText(token.Name, 200)
+		}
+	}
 	for i := range records {
-		rows = append(rows, describeRecord(&records[i]))
+		row := describeRecord(&records[i])
+		if row.Who == row.Credential {
+			row.Who = cmp.Or(names[row.Credential], row.Who)
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }
@@ -55,7 +67,7 @@ func recordDeed(r *wire.AuditRecord) (did, what string) {
 	}
 	switch r.Kind {
 	case "mint":
-		return either("started a session", "asked for a session"), r.Scope
+		return either("started a session with", "asked for a session"), r.Scope
 	case "exchange":
 		return either("exchanged a token", "asked to exchange a token"), r.Scope
 	case "introspect":
@@ -83,9 +95,26 @@ func recordDeed(r *wire.AuditRecord) (did, what string) {
 	}
 	what = cmp.Or(r.Target, r.Approval, r.Session, r.Agent)
 	if r.Kind == "revoke" && r.Action != "activateAgent" && len(r.Handles) > 0 {
-		return either("stopped", "asked to stop"), cmp.Or(what, string(r.Handles[0]))
+		return either("stopped", "asked to stop"), stoppedObjects(r)
 	}
 	return either("ran", "requested") + " “" + actionWords(cmp.Or(r.Action, r.Kind)) + "”", what
+}
+
+// stoppedObjects reads the handles if the target is only a collection, such as "revocations".
+func stoppedObjects(r *wire.AuditRecord) string {
+	if strings.Contains(r.Target, "/") {
+		return r.Target
+	}
+	var names []string
+	for _, handle := range r.Handles {
+		name := string(handle)
+		kind, id, _ := strings.Cut(name[:max(strings.LastIndexByte(name, '#'), 0)], "_")
+		if collection, ok := map[string]string{"agt": "agents/", "usr": "principals/"}[kind]; ok {
+			name = collection + id
+		}
+		names = append(names, name)
+	}
+	return strings.Join(names, ", ")
 }
 
 func recordStatus(r *wire.AuditRecord) (status, tone string) {

@@ -70,7 +70,7 @@ func (t *timeline) read(r *web.Request, trail *trailReader) error {
 		t.recall(&records[i])
 	}
 	if stop != nil {
-		t.Stop = new(describeRecord(stop))
+		t.Stop = &auditRows(r, *stop)[0]
 		if stop.Session != t.SessionID {
 			records = append(records, *stop)
 		}
@@ -102,7 +102,7 @@ func (t *timeline) arrange(r *web.Request, records []wire.AuditRecord) {
 			return strings.Join([]string{status, did, what, record.Agent, record.Kind, record.Reason, record.Detail}, " ")
 		},
 	})
-	t.Rows, t.Next = auditRows(page.Items), page.Next
+	t.Rows, t.Next = auditRows(r, page.Items...), page.Next
 	for i := range t.Rows {
 		if t.Rows[i].Session == t.SessionID {
 			t.Rows[i].Session = "" // only other sessions get a link
