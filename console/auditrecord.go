@@ -31,6 +31,7 @@ func showAuditRecord(r *web.Request) error {
 	if err != nil {
 		return &web.Problem{Status: http.StatusNotFound, Title: "Not found", Hint: "The address of a record ends with its node and its number."}
 	}
+	trail := newTrailReader(r)
 	var record *wire.AuditRecord
 	var held *wire.AuditCheckpoints
 	proof, err := r.API.AuditProof(r.Context(), node, sequence)
@@ -39,7 +40,7 @@ func showAuditRecord(r *web.Request) error {
 			return err
 		}
 		held, err = r.API.AuditCheckpoints(r.Context())
-	} else if record, err = findUnprovenRecord(r, sequence, err); record == nil {
+	} else if record, err = findUnprovenRecord(r, trail, sequence, err); record == nil {
 		return err
 	}
 	page := auditRecordPage{Row: auditRows(r, *record)[0], Facts: auditFacts(record), Line: clipAuditText(string(record.Line), 16<<10)}
@@ -53,12 +54,19 @@ func showAuditRecord(r *web.Request) error {
 
 // findUnprovenRecord searches by the time in the link. Checkpoints and the records of the last second have no proof.
 // The error explains why the record or its proof is missing.
-func findUnprovenRecord(r *web.Request, sequence uint64, unproven error) (*wire.AuditRecord, error) {
+func findUnprovenRecord(r *web.Request, trail *trailReader, sequence uint64, unproven error) (*wire.AuditRecord, error) {
+	node := r.PathValue("node")
+	silent := &web.Problem{
+		Status: http.StatusServiceUnavailable, Title: "Node " + node + " did not answer",
+		Hint: "Only that node and its sinks have this record. Try again when it is back.",
+	}
+	if trail.late() {
+		return nil, silent
+	}
 	at, err := time.Parse(time.RFC3339, r.FormValue("time"))
 	if err != nil {
 		return nil, unproven
 	}
-	trail, node := newTrailReader(r), r.PathValue("node")
 	f := client.AuditFilter{Kind: allAuditKinds(), From: at, To: at.Add(time.Millisecond)}
 	page, err := trail.read(r.Context(), f, client.List{Limit: trailPageLimit})
 	if err != nil {
@@ -70,10 +78,7 @@ func findUnprovenRecord(r *web.Request, sequence uint64, unproven error) (*wire.
 		}
 	}
 	if trail.misses(node) {
-		return nil, &web.Problem{
-			Status: http.StatusServiceUnavailable, Title: "Node " + node + " did not answer",
-			Hint: "Only that node and its sinks have this record. Try again when it is back.",
-		}
+		return nil, silent
 	}
 	return nil, unproven
 }
