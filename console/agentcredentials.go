@@ -40,7 +40,8 @@ func showNewAgentCredential(r *web.Request) error {
 
 func createAgentCredential(r *web.Request) error {
 	var created *wire.NewCredential
-	request, err := agentCredentialRequest(r.Form)
+	r.PostForm.Set("kind", r.URL.Query().Get("kind")) // a link chooses the tab, but must not supply keys
+	request, err := agentCredentialRequest(r.PostForm)
 	if err == nil {
 		ctx := client.With(r.Context(), func(call *client.Request) { call.IdempotencyKey = r.PostFormValue("key") })
 		created, err = r.API.CreateAgentCredential(ctx, r.PathValue("id"), request)

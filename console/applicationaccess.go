@@ -41,13 +41,13 @@ type applicationScope struct {
 func loadApplicationAccess(r *web.Request, app *wire.Application) applicationAccess {
 	page := applicationAccess{Application: app}
 	list, scopes := r.List(), app.Scopes
-	list.Search += " application:" + app.Name
+	list.Search = "application:" + app.Name + " " + list.Search // terms come first, or an unclosed quote would include them
 	if scope := r.FormValue("scope"); scope != "" {
 		if !scopes.Contains(scope) {
 			page.Problem = &web.Problem{Title: "This application has no such scope", Hint: "Choose one of its scopes above."}
 			return page
 		}
-		list.Search, scopes = list.Search+" scope:"+scope, identity.Scopes(scope)
+		list.Search, scopes = "scope:"+scope+" "+list.Search, identity.Scopes(scope)
 	}
 	agents, err := r.API.Agents(r.Context(), list)
 	if err != nil {

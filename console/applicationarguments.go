@@ -29,9 +29,9 @@ func listApplicationArguments(r *web.Request, app *wire.Application) application
 // declareApplicationArgument replaces a declaration of the same name in one write. A policy that reads it would block its removal.
 func declareApplicationArgument(ctx context.Context, r *web.Request, app *wire.Application) error {
 	declared := wire.DeclaredArgument{
-		Tool: strings.TrimSpace(r.FormValue("tool")), Name: strings.TrimSpace(r.FormValue("name")),
-		Type: identity.ArgumentType(r.FormValue("type")), Location: identity.ArgumentLocation(r.FormValue("location")),
-		Required: r.FormValue("presence") == "required", Nullable: r.FormValue("presence") == "nullable",
+		Tool: strings.TrimSpace(r.PostFormValue("tool")), Name: strings.TrimSpace(r.PostFormValue("name")),
+		Type: identity.ArgumentType(r.PostFormValue("type")), Location: identity.ArgumentLocation(r.PostFormValue("location")),
+		Required: r.PostFormValue("presence") == "required", Nullable: r.PostFormValue("presence") == "nullable",
 	}
 	others := applicationArgumentsWithout(app, declared.Tool, declared.Name)
 	if err := putApplicationArguments(ctx, r, app, append(others, declared)); err != nil {
@@ -45,7 +45,7 @@ func declareApplicationArgument(ctx context.Context, r *web.Request, app *wire.A
 }
 
 func removeApplicationArgument(ctx context.Context, r *web.Request, app *wire.Application) error {
-	name, tool, _ := strings.Cut(r.FormValue("argument"), " ")
+	name, tool, _ := strings.Cut(r.PostFormValue("argument"), " ")
 	return putApplicationArguments(ctx, r, app, applicationArgumentsWithout(app, tool, name))
 }
 

@@ -29,7 +29,7 @@ func addApplicationCredential(r *web.Request, app *wire.Application, revision ui
 			Hint: "Check the list. If you still need a credential, send the form again.",
 		}
 	}
-	value := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
+	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	request := wire.CredentialRequest{JWKS: json.RawMessage(value("jwks")), JWKSURI: value("jwks_uri"), Issuer: value("issuer"), Subject: value("subject")}
 	if len(request.JWKS) > 0 && !json.Valid(request.JWKS) {
 		return web.Invalid("jwks", "is not JSON; paste a public JWK or a JWK set")
@@ -52,7 +52,7 @@ func addApplicationCredential(r *web.Request, app *wire.Application, revision ui
 }
 
 func revokeApplicationCredential(r *web.Request, app *wire.Application) error {
-	deleted, err := r.API.RevokeApplicationCredential(r.Context(), app.Name, r.FormValue("credential"), r.FormValue("reason"))
+	deleted, err := r.API.RevokeApplicationCredential(r.Context(), app.Name, r.PostFormValue("credential"), r.PostFormValue("reason"))
 	if err != nil {
 		return err
 	}

@@ -19,11 +19,23 @@ func (applicationForm) Lines(list []string) string { return strings.Join(list, "
 func (f applicationForm) ScopeLines() string {
 	lines := f.Scopes.List()
 	for i, scope := range lines {
-		if text := f.ScopeDescriptions[scope]; text != "" {
+		if text := scopeLineText(f.ScopeDescriptions[scope]); text != "" {
 			lines[i] += " = " + text
 		}
 	}
 	return f.Lines(lines)
+}
+
+// scopeLineText puts a description on one line, because another line would be another scope.
+func scopeLineText(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// keepScopeDescriptions restores the line breaks of each description that the user did not edit.
+func keepScopeDescriptions(sent, stored map[string]string) {
+	for scope, text := range sent {
+		if text == scopeLineText(stored[scope]) {
+			sent[scope] = stored[scope]
+		}
+	}
 }
 
 func applicationLines(text string) (lines []string) {
@@ -37,13 +49,14 @@ func applicationLines(text string) (lines []string) {
 
 func readApplication(r *web.Request) (request wire.ApplicationRequest, err error) {
 	request = wire.ApplicationRequest{
-		Name: strings.TrimSpace(r.FormValue("name")), Description: r.FormValue("description"), Audience: strings.TrimSpace(r.FormValue("audience")),
-		Tags: applicationLines(r.FormValue("tags")), Addresses: applicationLines(r.FormValue("addresses")),
-		Verification: identity.Verification(r.FormValue("verification")), SigningAlg: identity.SigningAlg(r.FormValue("signing_alg")),
-		HashedHandles: r.FormValue("hashed_handles") == "true", ScopeDescriptions: map[string]string{},
+		Name: strings.TrimSpace(r.PostFormValue("name")), Description: textareaText(r.PostFormValue("description")),
+		Audience: strings.TrimSpace(r.PostFormValue("audience")),
+		Tags:     applicationLines(r.PostFormValue("tags")), Addresses: applicationLines(r.PostFormValue("addresses")),
+		Verification: identity.Verification(r.PostFormValue("verification")), SigningAlg: identity.SigningAlg(r.PostFormValue("signing_alg")),
+		HashedHandles: r.PostFormValue("hashed_handles") == "true", ScopeDescriptions: map[string]string{},
 	}
 	var scopes []string
-	for _, line := range applicationLines(r.FormValue("scopes")) {
+	for _, line := range applicationLines(r.PostFormValue("scopes")) {
 		scope, text, described := strings.Cut(line, " = ")
 		scope = strings.TrimSpace(scope)
 		if scopes = append(scopes, scope); described {
@@ -77,6 +90,7 @@ func saveApplication(ctx context.Context, r *web.Request, app *wire.Application)
 		return err
 	}
 	request.Name, request.Arguments = app.Name, app.Arguments
+	keepScopeDescriptions(request.ScopeDescriptions, app.ScopeDescriptions)
 	if request.SigningAlg == app.SigningAlg {
 		request.SigningAlg = "" // the API refuses this field during an upgrade
 	}

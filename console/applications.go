@@ -66,7 +66,7 @@ func changeApplication(r *web.Request) error {
 		return err
 	}
 	unchanged := client.With(r.Context(), client.IfRevision(revision))
-	switch r.FormValue("do") {
+	switch r.PostFormValue("do") {
 	case "save":
 		err = saveApplication(unchanged, r, app)
 	case "delete":

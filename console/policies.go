@@ -80,7 +80,7 @@ func setPolicyMode(r *web.Request) error {
 	if err != nil {
 		return err
 	}
-	policy, err := r.API.SetPolicyMode(r.Context(), r.PathValue("id"), identity.PolicyMode(r.FormValue("mode")), client.IfRevision(revision))
+	policy, err := r.API.SetPolicyMode(r.Context(), r.PathValue("id"), identity.PolicyMode(r.PostFormValue("mode")), client.IfRevision(revision))
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ type policyEditor struct {
 func (e *policyEditor) Height() int { return min(max(strings.Count(e.Draft, "\n")+3, 8), 30) }
 
 // Unsaved reports whether the text area differs from the stored text.
-func (e *policyEditor) Unsaved() bool { return e.Draft != policyText(e.Text) }
+func (e *policyEditor) Unsaved() bool { return e.Draft != textareaText(e.Text) }
 
 // Breaks is the number of calls that would fail, without a noun.
 func (e *policyEditor) Breaks() string { return strings.Fields(web.Count(e.Replay.Breaks, "call"))[0] }
@@ -45,8 +45,8 @@ func (e *policyEditor) Examples(outcome string) (calls []wire.ReplayRecord) {
 	return calls
 }
 
-// policyText undoes the line ends that browsers send.
-func policyText(text string) string { return strings.ReplaceAll(text, "\r\n", "\n") }
+// textareaText undoes the line ends that browsers send.
+func textareaText(text string) string { return strings.ReplaceAll(text, "\r\n", "\n") }
 
 func openPolicy(r *web.Request) (*policyEditor, error) {
 	if r.PathValue("id") == "" {
@@ -56,7 +56,7 @@ func openPolicy(r *web.Request) (*policyEditor, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &policyEditor{Policy: policy, Draft: policyText(policy.Text)}, nil
+	return &policyEditor{Policy: policy, Draft: textareaText(policy.Text)}, nil
 }
 
 func showPolicy(r *web.Request) error {
@@ -73,7 +73,8 @@ func showPolicy(r *web.Request) error {
 // submitPolicy saves or replays the draft.
 func submitPolicy(r *web.Request) error {
 	draft := wire.PolicyRequest{
-		ID: cmp.Or(r.PathValue("id"), strings.TrimSpace(r.FormValue("id"))), Description: r.FormValue("description"), Text: policyText(r.FormValue("text")),
+		ID:          cmp.Or(r.PathValue("id"), strings.TrimSpace(r.PostFormValue("id"))),
+		Description: textareaText(r.PostFormValue("description")), Text: textareaText(r.PostFormValue("text")),
 	}
 	editor, err := openPolicy(r)
 	if err != nil { // the draft must survive
@@ -81,12 +82,12 @@ func submitPolicy(r *web.Request) error {
 		unread.Revision, _ = seenRevision(r)               // saving checks it
 		if identity.CodeOf(err) == identity.CodeNotFound { // offer to create it again
 			unread = &wire.Policy{Mode: identity.PolicyMonitor}
-			r.Form.Set("id", draft.ID)
+			r.PostForm.Set("id", draft.ID)
 		}
 		return r.Reject(err, "policy.html", &policyEditor{Policy: unread, Draft: draft.Text})
 	}
 	editor.Draft = draft.Text
-	if r.FormValue("do") == "save" {
+	if r.PostFormValue("do") == "save" {
 		if err := savePolicy(r, draft); err != nil {
 			return editor.reject(r, err)
 		}
@@ -113,7 +114,7 @@ func savePolicy(r *web.Request, draft wire.PolicyRequest) error {
 
 // replayPolicy treats the draft as enforced. In its own mode, a monitored policy would break nothing.
 func replayPolicy(r *web.Request, draft wire.PolicyRequest) (*wire.Replay, error) {
-	since, err := time.ParseDuration(r.FormValue("since"))
+	since, err := time.ParseDuration(r.PostFormValue("since"))
 	if err != nil {
 		return nil, web.Invalid("since", "must be a duration such as 24h")
 	}

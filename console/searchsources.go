@@ -46,6 +46,9 @@ func searchSources(text string) []searchSource {
 		{"Policies", "/console/policies", "deputy policy list", readers(), searcher.policies},
 		{"Nodes", "/console/cluster", "deputy cluster members", roles(identity.RoleAuditor, identity.RoleOperator), searcher.nodes},
 		{"API tokens", searchTokensPath, "deputy api-token list", roles(identity.RoleAuditor), searcher.apiTokens},
+		{"Gateways", searchGatewaysPath, "deputy gateway list", readers(), searcher.gateways},
+		{"Identity providers", settingsPath + "/providers", "deputy issuer list", readers(), searcher.providers},
+		{"OAuth clients", settingsPath + "/clients", "deputy client list", readers(), searcher.oauthClients},
 		{"Pages", "", "", nil, searcher.pages},
 	}...)
 	switch searchIDPrefix(text) {
@@ -57,7 +60,10 @@ func searchSources(text string) []searchSource {
 	return append(sources, searchSource{"Calls", "", web.Command("audit", "query", "--request", text), roles(identity.RoleAuditor), searcher.call})
 }
 
-const searchTokensPath = "/console/settings/tokens"
+const (
+	searchTokensPath   = "/console/settings/tokens"
+	searchGatewaysPath = "/console/cluster/gateways"
+)
 
 // searcher is one search. Its methods run concurrently.
 type searcher struct {
@@ -171,6 +177,25 @@ func (s searcher) apiTokens() ([]searchHit, error) {
 	})
 }
 
+func (s searcher) gateways() ([]searchHit, error) {
+	return searchScan(s, s.r.API.Gateways, func(g wire.Gateway) (searchHit, string) {
+		return searchHit{Name: g.Name, Detail: g.Instance, Status: g.State, Path: searchFiltered(searchGatewaysPath, g.Instance)}, strings.Join(g.Applications, " ")
+	})
+}
+
+func (s searcher) providers() ([]searchHit, error) {
+	return searchScan(s, s.r.API.TrustedIssuers, func(t wire.TrustedIssuer) (searchHit, string) {
+		hit := searchHit{Name: t.Issuer, Detail: providerSignIn(&t).Name, Path: web.Path(settingsPath+"/providers", t.ID)}
+		return hit, t.ID + " " + strings.Join(t.EmailDomains, " ")
+	})
+}
+
+func (s searcher) oauthClients() ([]searchHit, error) {
+	return searchScan(s, s.r.API.OAuthClients, func(c wire.OAuthClient) (searchHit, string) {
+		return searchHit{Name: c.AgentID, Detail: c.DisplayName, Status: string(c.Status), Path: web.Path(settingsPath+"/clients", c.AgentID)}, c.URL
+	})
+}
+
 func (s searcher) pages() (hits []searchHit, _ error) {
 	topics := map[string]string{
 		"Stop":         "Kill or revoke an agent, a person, a session or a delegation; recent stops",
@@ -200,7 +225,7 @@ func (s searcher) delegation() ([]searchHit, error) {
 	if err != nil {
 		return nil, err
 	}
-	path := searchFiltered(web.Path("/console/agents", d.AgentID)+"?tab=delegations", d.ID)
+	path := searchFiltered(web.Path("/console/agents", d.AgentID)+"?tab=delegations&ended=1", d.ID)
 	return []searchHit{{d.ID, d.AgentID + " for " + d.PrincipalID, string(d.Status), path, stopTarget{Delegation: d.ID}.Path()}}, nil
 }
 

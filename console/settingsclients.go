@@ -59,6 +59,13 @@ func saveOAuthClient(r *web.Request) error {
 	if err != nil {
 		return err
 	}
+	stored, err := r.API.OAuthClient(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return showOAuthClient(r, err)
+	}
+	if stored.Pasted && settingText(r, "document") == "" && !settingIsOn(r, "fetch") { // the API does not return the document
+		return showOAuthClient(r, web.Invalid("document", `paste the document again, or check "Fetch from the URL"`))
+	}
 	return putOAuthClient(ctx, r, r.PathValue("id"), showOAuthClient)
 }
 

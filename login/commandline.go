@@ -20,8 +20,7 @@ func newCommandLinePage(r *web.Request) commandLinePage {
 }
 
 func showDevice(r *web.Request) error {
-	// A link never fills in the code, or one click would complete a phishing attempt (RFC 8628 section 5.4).
-	r.Form = url.Values{}
+	// The code must not be a QueryField, or one click would complete a phishing attempt (RFC 8628 section 5.4).
 	return r.Render("device.html", newCommandLinePage(r))
 }
 

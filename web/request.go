@@ -56,9 +56,7 @@ func (r *Request) run() error {
 		r.wrote = true
 	}
 	if !r.page.Public {
-		query := r.URL.Query()
-		if _, secret := identity.Redact(query.Get("q")); secret && r.reads() { // a list would repeat it in its filter and links
-			query.Set("q", identity.Redacted)
+		if query := r.URL.Query(); r.reads() && redactQuery(query) { // a page would repeat the secret in its fields and links
 			return r.Redirect(r.URL.EscapedPath() + "?" + query.Encode())
 		}
 		if err := r.RequireSignIn(); err != nil {
@@ -69,6 +67,18 @@ func (r *Request) run() error {
 		}
 	}
 	return r.page.Handler(r)
+}
+
+// redactQuery replaces each value that contains a secret, and reports whether it found one.
+func redactQuery(query url.Values) (found bool) {
+	for _, values := range query {
+		for i, value := range values {
+			if _, secret := identity.Redact(value); secret {
+				values[i], found = identity.Redacted, true
+			}
+		}
+	}
+	return found
 }
 
 // UseToken makes API use another credential for the rest of this request.

@@ -22,6 +22,7 @@ const origin = "https://id.example.com"
 type fixture struct {
 	handler  func(*Request) error
 	main     string
+	form     string
 	roles    []identity.Role
 	issuer   string
 	status   int
@@ -50,7 +51,8 @@ func (f *fixture) send(method, target string, headers ...string) *httptest.Respo
 		Templates: fstest.MapFS{"templates/page.html": {Data: []byte(`{{define "title"}}T{{.Data}}{{end}}{{define "main"}}` + f.main + `{{end}}`)}},
 		Pages:     []Page{{Pattern: "GET /console/x", Handler: f.handler, Roles: f.roles, Nav: "Things"}, {Pattern: "POST /console/x", Handler: f.handler}},
 	})
-	r, w := httptest.NewRequest(method, target, nil), httptest.NewRecorder()
+	r, w := httptest.NewRequest(method, target, strings.NewReader(f.form)), httptest.NewRecorder()
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.Header.Set("Cookie", "__Host-deputy-sign-in=secret; __Host-deputy-index=7")
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
@@ -151,10 +153,25 @@ func TestRejectedFormsKeepInputExceptSecrets(t *testing.T) {
 	f := newFixture()
 	f.handler = func(r *Request) error { return r.Reject(Invalid("name", "too short"), "page.html", nil) }
 	f.main = `{{template "input" (.Field "name" "Name").Or "old"}}{{template "textarea" (.Field "text" "Text").Or "stored"}}{{template "password" .Field "key" "Key"}}`
-	w := f.send("POST", "/console/x?name=ab&key=hunter2", "Origin", origin)
+	f.form = "name=ab&key=hunter2"
+	w := f.send("POST", "/console/x?text=linked", "Origin", origin)
 	require.Equal(t, 422, w.Code)
 	require.Regexp(t, `(?s)value="ab".*aria-invalid="true".*Too short\..*stored</textarea>`, w.Body.String())
 	require.NotContains(t, w.Body.String(), "hunter2")
+}
+
+func TestLinksFillInOnlyQueryFields(t *testing.T) {
+	f := newFixture()
+	f.main = `{{((.Field "a" "").Or "stored").Value}} and {{(.QueryField "a" "").Value}}`
+	require.Contains(t, f.send("GET", "/console/x?a=linked").Body.String(), "stored and linked")
+}
+
+func TestEveryQueryValueIsRedacted(t *testing.T) {
+	const jwt = "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJleGFtcGxlIn0.c2lnbmF0dXJlc2lnbmF0dXJl"
+	const clean = "/console/x?agent=kept&agent=%5Bredacted%5D&q=%5Bredacted%5D"
+	f := newFixture()
+	require.Equal(t, "/deputy"+clean, f.send("GET", "/console/x?agent=kept&agent="+jwt+"&q="+jwt).Header().Get("Location"))
+	require.Equal(t, 200, f.send("GET", clean).Code)
 }
 
 func TestLeavingAfterAFormIsAPage(t *testing.T) {

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"net/url"
 	"slices"
 	"strings"
 
@@ -70,9 +71,18 @@ type Field struct {
 }
 
 // Field returns a field with the user's input and its error. Name it like the API's JSON field, so that errors find it.
+// It reads only a posted form, so a link cannot replace a stored value.
 func (v *View) Field(name, label string, hint ...string) Field {
-	f := Field{Name: name, Label: label, Hint: strings.Join(hint, " "), Value: v.r.FormValue(name)}
-	f.sent = v.r.Form.Has(name)
+	return v.field(v.r.PostForm, name, label, hint)
+}
+
+// QueryField is a Field that reads the query, for GET forms and for values that any link may fill in.
+func (v *View) QueryField(name, label string, hint ...string) Field {
+	return v.field(v.r.URL.Query(), name, label, hint)
+}
+
+func (v *View) field(input url.Values, name, label string, hint []string) Field {
+	f := Field{Name: name, Label: label, Hint: strings.Join(hint, " "), Value: input.Get(name), sent: input.Has(name)}
 	if v.r.rejection != nil {
 		for _, e := range v.r.rejection.Fields {
 			if strings.HasPrefix(e.Pointer+"/", "/"+name+"/") {
