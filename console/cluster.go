@@ -111,8 +111,8 @@ func finishUpgrade(r *web.Request) error {
 	if err != nil {
 		return showUpgrade(r, err)
 	}
-	if len(change.Warnings) > 0 { // a redirect would lose them
-		return r.Render("cluster-upgraded.html", change.Warnings)
+	if change.Warnings != nil { // a redirect would lose them
+		return r.Render("cluster-upgraded.html", *change.Warnings)
 	}
 	return r.Redirect(clusterPath + "/upgrade")
 }

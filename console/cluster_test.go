@@ -19,8 +19,8 @@ import (
 
 func TestNodeConditionNamesTheMostSeriousFinding(t *testing.T) {
 	now := time.Now()
-	expiring := func(left time.Duration) []wire.Certificate {
-		return []wire.Certificate{{Setting: "public.tls_cert", ExpiresAt: identity.InstantOf(now.Add(left))}}
+	expiring := func(left time.Duration) *[]wire.Certificate {
+		return &[]wire.Certificate{{Setting: "public.tls_cert", ExpiresAt: identity.InstantOf(now.Add(left))}}
 	}
 	for want, status := range map[string]wire.NodeStatus{
 		"good Healthy":     {Fresh: true, Certificates: expiring(1000 * time.Hour)},
@@ -60,7 +60,7 @@ func TestUpgradeIsOfferedOnceEveryNodeReadsTheFormat(t *testing.T) {
 			"me":             wire.Me{Roles: []wire.HeldRole{{Role: identity.RoleAdmin}}},
 			"members":        []wire.Member{{ID: "n1"}, {ID: "n2"}},
 			"status":         []wire.NodeStatus{{ID: "n1", Format: 2, NewestFormat: 3}, second},
-			"finish-upgrade": wire.Change{Warnings: []string{"a scope has no owner"}},
+			"finish-upgrade": wire.Change{Warnings: &[]string{"a scope has no owner"}},
 		}, []string{origin})
 		require.Equal(t, http.StatusOK, w.Code, w.Body.String())
 		return w.Body.String()

@@ -105,7 +105,7 @@ func (n *clusterNode) assess(now time.Time) {
 		return
 	}
 	check(!s.Fresh, "bad", "No lease", "It neither mints nor checks tokens: "+cmp.Or(s.Detail, s.Reason))
-	for _, c := range s.Certificates {
+	for _, c := range *cmp.Or(s.Certificates, new([]wire.Certificate)) {
 		left := c.ExpiresAt.Time().Sub(now)
 		check(left <= 0, "bad", "Certificate", "The certificate in "+c.Setting+" has expired")
 		check(left > 0 && left < nodeCertificateWarning, "warn", "Certificate", "The certificate in "+c.Setting+" expires in "+web.Duration(left))

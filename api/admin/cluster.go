@@ -91,14 +91,18 @@ func (a *handlers) getStatus(c *api.Call) error {
 }
 
 func showNodeStatus(n api.NodeStatus) wire.NodeStatus {
-	return wire.NodeStatus{
+	status := wire.NodeStatus{
 		ID: n.ID, Fresh: n.Fresh, Reason: n.Reason, Detail: n.Detail,
 		AgeMilliseconds: wire.Milliseconds(n.Age), RemainingMilliseconds: wire.Milliseconds(n.Remaining),
 		AppliedIndex: n.Applied, Behind: n.Behind, Leader: n.Leader, Draining: n.Draining,
 		PendingRevocations: int64(n.Pending), ClockOffsetMilliseconds: wire.Milliseconds(n.ClockOffset),
 		DiskFreeBytes: n.DiskFree, KeyID: n.KeyID, ES256KeyID: n.ES256KeyID, Error: n.Error,
-		Version: n.Version, Format: int64(n.Format), NewestFormat: int64(n.NewestFormat), Certificates: n.Certificates,
+		Version: n.Version, Format: int64(n.Format), NewestFormat: int64(n.NewestFormat),
 	}
+	if len(n.Certificates) > 0 {
+		status.Certificates = &n.Certificates
+	}
+	return status
 }
 
 func (a *handlers) transferLeadership(c *api.Call) error {

@@ -26,9 +26,11 @@ func (a *handlers) finishUpgrade(c *api.Call) error {
 	a.Logger.Warn("the upgrade is finished; no node can go back to a version that reads older formats only",
 		"by", c.Caller().ID(), "format", fsm.LatestFormat, "index", result.Index)
 	answer := wire.Change{Index: result.Index}
+	var warnings []string
 	for _, id := range c.View().AmbiguousSubjects(api.MaxWarnings) {
-		answer.Warnings = append(answer.Warnings, fmt.Sprintf(
+		warnings = append(warnings, fmt.Sprintf(
 			"%q is the id of an agent and of a principal, so services can't distinguish their tokens by sub; delete or rename one of them", id))
+		answer.Warnings = &warnings
 	}
 	return c.Answer(fasthttp.StatusOK, answer)
 }

@@ -110,8 +110,9 @@ type Drain struct {
 
 // Change is the answer to a change that has nothing else to tell.
 type Change struct {
-	Index    uint64   `json:"index" doc:"log index of the change"`
-	Warnings []string `json:"warnings,omitempty" doc:"problems that the upgrade found in the data"`
+	Index uint64 `json:"index" doc:"log index of the change"`
+	// A slice would break programs that compare changes with ==.
+	Warnings *[]string `json:"warnings,omitempty" doc:"problems that the upgrade found in the data"`
 }
 
 // NodeStatus is how a node is.
@@ -137,7 +138,8 @@ type NodeStatus struct {
 	NewestFormat            int64   `json:"newest_format,omitempty" doc:"the newest format that the node can read; it also reads all older ones"`
 	Error                   string  `json:"error,omitempty" doc:"why the node could not be queried; its other status fields are then unknown"`
 
-	Certificates []Certificate `json:"certificates,omitempty" doc:"the TLS certificates that the node loads from files"`
+	// A slice would break programs that compare statuses with ==.
+	Certificates *[]Certificate `json:"certificates,omitempty" doc:"the TLS certificates that the node loads from files"`
 }
 
 // Certificate is a TLS certificate that a node uses.

@@ -96,7 +96,7 @@ log: {format: text}
 	require.NoError(t, err)
 	status, err := c.Status(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, []wire.Certificate{{Setting: "public.tls_cert", ExpiresAt: identity.InstantOf(expires)}}, status.Items[0].Certificates)
+	require.Equal(t, &[]wire.Certificate{{Setting: "public.tls_cert", ExpiresAt: identity.InstantOf(expires)}}, status.Items[0].Certificates)
 
 	require.NoError(t, node.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, node.Wait(), logged)

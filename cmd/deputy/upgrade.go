@@ -16,7 +16,7 @@ func (a *app) clusterFinishUpgrade(r resource) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		for _, warning := range change.Warnings {
+		for _, warning := range *cmp.Or(change.Warnings, new([]string)) {
 			a.note("warning: %s", warning)
 		}
 		return summary(change, "Upgrade", "finished; no node can return to the previous version"), nil
