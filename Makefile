@@ -78,11 +78,11 @@ quick: ## the fast tests, without the race detector and clusters; under 30 s on 
 	@$(GO) test -short -vet=off -p $(TEST_PACKAGES) -parallel 8 -skip '($(subst $() ,|,$(SLOW_TESTS) $(SERIAL_TESTS)))' $(QUICK)
 
 # `make lint` runs vet. Single-goroutine tests run fewer cases under the race detector, so the later lines run them in full.
-test: ## all tests with the race detector; about ten minutes on two cores once compiled
+test: ## all tests with the race detector; about 15 minutes on two cores once compiled
 	GORACE="atexit_sleep_ms=100 $(GORACE)" $(GO) test -race -vet=off -p $(TEST_PACKAGES) $(LONGEST) $(PACKAGES)
 	$(GO) test -vet=off ./gateway/http1/ ./audit/ ./fsm/ ./policy/... ./revocation/ ./sessions/
 	$(GO) test -vet=off -run 'Allocat|HundredThousandHandles|NobodySpeaks|FreshForHours|DenyFlood' ./api/ ./client/ ./cluster/ ./proofs/
-	@$(MAKE) --no-print-directory browser
+	@$(if $(BROWSER_TESTS),$(MAKE) --no-print-directory browser)
 
 browser: $(if $(DEPUTY_BIN),,build) ## the pages in headless Chromium (BROWSER_TESTS=people, DEPUTY_SCREENSHOTS=DIR)
 	@if [ "$${CI:-}" != true ] && ! { [ -d test/thirdparty/node_modules/playwright-core ] && \
