@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
 
 	"github.com/deputy-id/deputy/api/wire"
 	"github.com/deputy-id/deputy/client"
@@ -43,11 +44,31 @@ func (p approvalPage) HasHidden() bool {
 }
 
 func showApproval(r *web.Request) error {
-	approval, err := r.API.Approval(r.Context(), r.PathValue("id"))
+	approval, err := awaitApproval(r)
 	if err != nil {
 		return err
 	}
 	return r.Render("approval.html", approvalPage{approval})
+}
+
+// An MCP client opens the page as soon as one node has the approval, and the link carries no log index. This node may lag.
+const (
+	approvalPoll  = 50 * time.Millisecond
+	approvalPolls = 40
+)
+
+func awaitApproval(r *web.Request) (*wire.Approval, error) {
+	for polls := 1; ; polls++ {
+		approval, err := r.API.Approval(r.Context(), r.PathValue("id"))
+		if identity.CodeOf(err) != identity.CodeNotFound || polls == approvalPolls {
+			return approval, err
+		}
+		select {
+		case <-r.Context().Done():
+			return nil, err
+		case <-time.After(approvalPoll):
+		}
+	}
 }
 
 func decideApproval(r *web.Request) error {

@@ -37,6 +37,7 @@ func (serve inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 type scripted struct {
 	*testbrowser.Browser
 	responses map[string]any // by the path below /api/v1/; other paths are unavailable
+	lag       int            // reads of an approval that fail before the node has it
 	signIns   []wire.SignInRequest
 }
 
@@ -56,6 +57,11 @@ func newScripted(t *testing.T) *scripted {
 			s.signIns = append(s.signIns, request)
 		}
 		body, ok := s.responses[strings.TrimPrefix(r.URL.Path, "/api/v1/")]
+		if s.lag > 0 && strings.Contains(r.URL.Path, "/approvals/") {
+			s.lag--
+			w.WriteHeader(http.StatusNotFound)
+			body = wire.Problem{Type: wire.ProblemType + string(identity.CodeNotFound)}
+		}
 		if !ok {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			body = wire.Problem{Type: wire.ProblemType + string(identity.CodeDiskFull)}
@@ -176,4 +182,10 @@ func TestTheApproverSeesEveryValue(t *testing.T) {
 		require.Regexp(t, want, page.Text)
 		require.NotContains(t, page.HTML, `value="approve"`)
 	}
+}
+
+func TestALaggingNodeWaitsForANewApproval(t *testing.T) {
+	s := newScripted(t)
+	s.lag, s.responses["approvals/a"] = 2, wire.Approval{Tool: "payments.send", Status: identity.ApprovalPending}
+	require.Contains(t, s.visit(approvalsPath+"/a").Text, "payments.send")
 }
