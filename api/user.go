@@ -11,7 +11,7 @@ import (
 	"github.com/deputy-id/deputy/proofs"
 )
 
-// User is a person whom an identity provider has identified.
+// User is a person authenticated by an identity provider.
 type User struct {
 	assertion []byte // the text of an identity assertion grant; it ends with the request
 	Principal string

@@ -389,9 +389,9 @@ type DeletePolicy struct {
 	IfRevision uint64 `codec:"ir,omitempty"`
 }
 
-// RequestApproval asks for a human's answer; at most identity.MaxApprovals, and identity.MaxPendingApprovals of one agent
-// and user that nobody has decided. Where the agent has asked the same already, and that has not expired and was not used up, the
-// caller joins those who asked, and the value is that one, also where it was denied. Value: *identity.Approval.
+// RequestApproval requests a person's decision. The state holds at most identity.MaxApprovals, with identity.MaxPendingApprovals
+// pending per agent and user. If an equal request is neither expired nor used, the caller joins it, even if it was denied.
+// Value: the new or joined *identity.Approval.
 type RequestApproval struct {
 	Approval identity.Approval `codec:"a"`
 	Person   string            `codec:"p,omitempty"` // behind the caller
